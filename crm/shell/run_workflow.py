@@ -38,21 +38,8 @@ class Dialog:
     asks_about_edit: ClassVar[bool] = True
     """False if the command's own question covers what the cluster does after the edit."""
 
-    def propose(self, work: Work) -> Planner | None:
-        """Print what was found. Return the plan of the offer, if a person takes it."""
-        shell, offer = self.shell, work.offer
-        for line in (*work.facts, *([f"Proposed command:  {offer.line}"] if offer else [])):
-            shell.warn(line)
-        if offer and shell.preview:
-            shell.warn("The plan below is that of your command. For that of the proposed one, add --as-proposed.")
-        if offer is None or shell.force or shell.preview or not _has_person():
-            return None
-        if (answer := shell.ask("Use the proposed command? With no, yours is carried out. [y/N] ")) is None:
-            raise ShellError("nothing was changed")
-        return offer.plan if answer.strip() in ("y", "yes") else None
-
     def show(self, work: Work, *, changed: bool) -> None:
-        for line in (*work.steps, *(f"warning: {each}" for each in work.warnings)):
+        for line in (*work.facts, *work.steps, *(f"warning: {each}" for each in work.warnings)):
             self.shell.warn(line)
         for line in work.questions if self.shell.preview else () if changed else (f"{work.name}: unchanged",):
             self.shell.say(line)
@@ -60,8 +47,6 @@ class Dialog:
     def ask(self, work: Work) -> None:
         """Raise ShellError or Done unless the user agrees."""
         if (cost := " ".join(work.questions)) and not self.shell.sure(f"{cost} Go on?", cost=cost):
-            raise ShellError("nothing was changed")
-        if work.doubt and _has_person() and not self.shell.sure(work.doubt):
             raise ShellError("nothing was changed")
 
     def tell(self, line: str) -> None:
@@ -72,11 +57,6 @@ class Dialog:
         unproven = ("Not proven:", *(f"  - {each}" for each in report.unproven)) if report.unproven else ()
         for line in (*report.done, *unproven, *left):
             self.shell.say(line)
-
-
-def _has_person() -> bool:
-    # A script that was started from a terminal may collect the output. Nobody would see a question.
-    return sys.stdin.isatty() and sys.stdout.isatty()
 
 
 @dataclass(frozen=True, slots=True)
@@ -102,10 +82,7 @@ def carry_out(dialog: Dialog, plan: Planner, *, as_json: bool = False) -> Work:
     """Return the plan that was carried out. Raise ShellError if its proof fails, and Done after a preview."""
     shell, report = dialog.shell, Report(())
     with for_programs.only_json(as_json):
-        found, answers = _review(shell, plan), shell.answers
-        plan = dialog.propose(found.work) or plan
-        if shell.answers != answers:  # The nodes may have changed while the question was open.
-            found = _review(shell, plan, found.problems)
+        found = _review(shell, plan)
         dialog.show(found.work, changed=found.changed)
         if shell.preview:
             _preview(dialog, found)
@@ -195,7 +172,7 @@ def _answer(found: _Reviewed, report: Report, *, preview: bool) -> None:
         changed=found.changed,
         good=None if preview else not report.failures,
         steps=work.steps,
-        **({"found": work.facts, "proposal": work.offer and work.offer.line} if work.facts else {}),
+        **({"found": work.facts, "proposal": covered(work.line)} if work.facts else {}),
         questions=work.questions,
         **({"risks": [asdict(each) for each in work.risks]} if work.risks else {}),
         warnings=(*work.warnings, *(each.text for each in found.problems)),

@@ -18,7 +18,8 @@ def in_the_background(rig: Rig, script: str) -> None:
 
 
 def set_up(rig: Rig) -> None:
-    rig.run("n1", f"crm --force protect rows --ip {ADDRESS} --folder /srv/data --source n1")
+    mirrored = "--folder /srv/data --source n1 --leave '/srv/more files' --accept store-in-mirror"
+    rig.run("n1", f"crm --force protect rows --ip {ADDRESS} {mirrored}")
     assert "first:  cd /" in rig.attempt("n1", f"cd /srv/data && {SMALL}").stderr
     in_the_background(rig, "cd '/srv/more files'; exec sleep 9999")
     assert "sleep (process" in rig.attempt("n1", SMALL).stderr

@@ -50,7 +50,7 @@ def test_all_written_places_go_onto_a_volume_with_only_the_printed_commands() ->
         rig.each(INSTALL)
         rig.run("n1", "systemctl start notes")
         write(rig, "/srv/book/page", "before")
-        rig.run("n1", "crm --force protect notes --as-proposed")
+        rig.run("n1", "crm --force protect notes")
         assert rig.run("n1", "findmnt -no SOURCE /srv/book").startswith("/dev/drbd")
 
         write(rig, "/opt/attic/box", "later")

@@ -39,8 +39,8 @@ def three(rig: Rig) -> None:
 def change_over_from_a_mirror(rig: Rig, client: Client) -> None:
     """n1 gets its room from LVM, and n2 from a file."""
     rig.run("n1", "modprobe dm-mod && vgcreate own /dev/vdb")
-    nodes = "--node n1 --node n2"
-    rig.run("n1", f"crm --force protect rows --ip {ADDRESS} {nodes} --folder /srv/data --folder '/srv/more files'")
+    options = "--node n1 --node n2 --accept store-in-mirror"
+    rig.run("n1", f"crm --force protect rows --ip {ADDRESS} {options} --folder /srv/data --folder '/srv/more files'")
     said = rig.run("n1", "crm --force protect rows --data /srv/data --data-size 100M 2>&1")
     assert "of the volume group own" in said and "n2 has each flushed write" in said
     move(rig, client, "n2")

@@ -66,7 +66,7 @@ def with_shop(rig: Rig) -> None:
 
 
 def protected(rig: Rig) -> None:
-    said = rig.run("n1", f"crm --force protect shop --ip {ADDRESS}")
+    said = rig.run("n1", f"crm --force protect shop --ip {ADDRESS} --leave /srv/shop/uploads 2>&1")
     assert f"watched through {', '.join(BOTH)}" in said and "/srv/shop/uploads" in said, said
 
 

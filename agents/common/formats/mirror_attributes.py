@@ -1,6 +1,7 @@
 """Defines the node attributes of `ocf:vigil:Folders`. Its record has the same form as that of a database."""
 
 import json
+import re
 from collections.abc import Iterable
 from enum import StrEnum
 from typing import Final, NamedTuple
@@ -120,6 +121,11 @@ MEANINGS: Final = {
     Condition.OVERTAKEN: "lacks changes that another copy has",
 }
 """Each text continues a sentence that begins with the name of the node."""
+
+
+def name_store(path: str) -> str:
+    """Return the item of a store's finding. A journal goes on in a file with the next number, so it is the folder."""
+    return re.sub(r"/\d+(\.log)?$", "", path)
 
 
 def move_of(store: str, roots: Iterable[str], units: Iterable[str]) -> str:

@@ -94,6 +94,11 @@ def has_format(name: str) -> bool:
     return any(head.startswith(mark, offset) for offset, mark in _FORMATS)
 
 
+def is_known(name: str) -> bool:
+    """Return whether a file is a store by its format alone. One in a cache, or a rotated copy, does not count."""
+    return not (scratch_files.top_of(name) or scratch_files.is_rotated(name)) and has_format(name)
+
+
 def sample_of(name: str) -> Sample | None:
     """Return None for what cannot be a store."""
     with suppress(OSError):

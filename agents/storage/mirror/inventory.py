@@ -16,6 +16,7 @@ from agents.checks.step_program import serve
 from agents.common.foreign_text import escape_path, printable
 from agents.common.linux import presence
 from agents.storage.mirror import embedded_databases, mounts, tree
+from agents.storage.mirror.embedded_databases import MAX_STORES
 from agents.storage.mirror.scope import Scope, is_within, parent_of
 from agents.storage.mirror.tree import Entry
 
@@ -65,6 +66,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     """Inspect the folders. `owners`: those of the source's files, which this node needs."""
     problems, contents, seen = list(_of_places(scope)), {}, set()
     databases: dict[str, str] = {}
+    closed = set[str]()
     written = {path for _, path in embedded_databases.open_files() if scope.has(path)}
     for root in scope.roots:
         contents[escape_path(root)] = content = Content()
@@ -73,6 +75,8 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
             _count(content, entry)
             if entry.kind == tree.FILE and content.files <= MAX_LISTED and tree.has_writer(entry.name):
                 written.add(entry.name)  # A container has it open under another path.
+            elif entry.kind == tree.FILE and content.files <= MAX_LISTED and embedded_databases.is_known(entry.name):
+                closed.add(entry.name)  # The application may be stopped, or open it only for each request.
             seen.add(f"{entry.owner}:{entry.group}")
             for product in (product for product, sign in _DATABASES.items() if sign.search(entry.name)):
                 databases.setdefault(product, entry.name)
@@ -90,7 +94,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
         sorted(seen),
         points,
         _private(scope),
-        list(map(escape_path, embedded_databases.presumed(written))),
+        list(map(escape_path, sorted({*embedded_databases.presumed(written), *sorted(closed)[:MAX_STORES]}))),
     )
 
 

@@ -15,7 +15,7 @@ from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_ap
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import CLOUD_ADDRESS, FOLDERS, VOLUME
 from crm.api.status_answer import StatusAnswer
-from crm.cib import claims
+from crm.cib import claims, left_out
 from crm.cib.settings import Reader
 from crm.policy import service_parts
 from crm.policy.model import INFINITY, ClusterState, Primitive
@@ -61,7 +61,9 @@ class Found:
     obstacle: HostProblem
     bars_takeover: bool = False
     is_accepted: bool = False
-    """Whether the meta-attribute `accepted-conditions` names it."""
+    """Whether the meta-attribute `accepted-conditions` names it, or `is_left_out` holds."""
+    is_left_out: bool = False
+    """Whether `crm protect --leave` has named its place."""
 
 
 class Results:
@@ -112,12 +114,14 @@ class Results:
                 for check, each in self._obstacles(counted):
                     if self._counts(check, each) and not self._is_repeated(check, each, told):
                         spare = bool(check.subject) and not self._runs(check.subject, check.node)
-                        yield Found(
-                            check,
-                            each,
-                            spare and each.code in _PREVENT_A_START,
-                            each.code in self._accepted(check.subject),
-                        )
+                        is_left = self._is_left_out(check.subject, each)
+                        is_accepted = is_left or each.code in self._accepted(check.subject)
+                        yield Found(check, each, spare and each.code in _PREVENT_A_START, is_accepted, is_left)
+
+    def _is_left_out(self, name: str, obstacle: HostProblem) -> bool:
+        if obstacle.code not in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
+            return False
+        return left_out.has_place(self._instances[name][0].meta.get(left_out.LEFT_OUT, ""), obstacle.path)
 
     def _is_repeated(self, check: Checked, obstacle: HostProblem, told: dict[tuple[str, str, str, str], str]) -> bool:
         """Return whether another unit of the same service has reported this file. `told` remembers that."""
@@ -173,9 +177,7 @@ class Results:
         tops = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
         agents = [claims.row_of(Reader(cib), each) for top in tops for each in top.iter("primitive")]
         by_proposal = VOLUME in agents or (has_drbd and FOLDERS not in agents)
-        return command_line(
-            ("crm", "protect", service, *(["--as-proposed"] if by_proposal else ["--folder", path, *source]))
-        )
+        return command_line(("crm", "protect", service, *([] if by_proposal else ["--folder", path, *source])))
 
     def is_moved_by_provider(self, name: str) -> bool:
         return any(each.type == CLOUD_ADDRESS.type for each in self._instances.get(name, ()))

@@ -72,6 +72,8 @@ def _identity(obstacle: HostProblem) -> dict[str, str]:
 
 
 def _accepted(finding: Finding, sources: Sequence[Found]) -> Finding:
+    if all(each.is_left_out for each in sources):
+        return finding.accept("by --leave", Step("To undo that, name it with --no-leave in crm protect."))
     return finding.accept(_BY_META, _UNDO) if all(each.is_accepted for each in sources) else finding
 
 

@@ -1,6 +1,5 @@
 """Translates the node attributes of `ocf:vigil:Folders` into findings and remedies."""
 
-import re
 from collections.abc import Iterator
 from dataclasses import replace
 from typing import Final
@@ -72,8 +71,7 @@ def warnings(data: Copies) -> Iterator[Finding]:
 
 def _stores(data: Copies) -> Iterator[Finding]:
     """Yield findings without a node, so that an acceptance outlasts a failover."""
-    # A journal goes on in a file with the next number. Its folder keeps the id of the finding.
-    named = {re.sub(r"/\d+(\.log)?$", "", path): path for path in folders.stores(data.name, data.running)}
+    named = {mirror_attributes.name_store(path): path for path in folders.stores(data.name, data.running)}
     for item, path in named.items():
         reason = f"{item} is a store that stays open to be rewritten or appended to. {mirror_attributes.STORE_RISK}"
         found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=item)

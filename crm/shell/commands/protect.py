@@ -21,9 +21,9 @@ app = typer.Typer(add_completion=False)
 def protect(context: typer.Context, as_json: bool, **values: Any) -> None:
     """Keep systemd units, a virtual machine, a container or a Compose project running.
 
-    Checks every node, proposes the folders and units that belong to it, takes running units over without a restart, and
-    asks the address from another node. Repeat it to check or change the service. crm unprotect gives it back. With only
-    options for folders, needs, the probe port, DNS and --test, UNIT can be any resource.
+    Checks every node, lets the data, timers and cron jobs that it finds follow the service, takes running units over,
+    and asks the address from another node. Repeat it to check or change the service. crm unprotect gives it back. With
+    only options for folders, needs, the probe port, DNS and --test, UNIT can be any resource.
 
     Example: crm protect shop.service --ip 10.0.0.100 --check http://localhost:8080/health
     """

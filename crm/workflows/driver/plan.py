@@ -6,7 +6,6 @@ from dataclasses import dataclass, field
 from lxml.etree import _Element
 
 from crm.admin.commands.risks import Risk, RiskCode
-from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import Target
 from crm.health.proof import Grade, worst
 from crm.workflows.driver import driver
@@ -56,14 +55,6 @@ class Action:
 
 
 @dataclass(frozen=True, slots=True)
-class Offer:
-    """A command that does more than the typed one. `line` has no secrets. `plan` makes its work."""
-
-    line: str
-    plan: Callable[[Target, Configuration], Work] = field(repr=False)
-
-
-@dataclass(frozen=True, slots=True)
 class Work:
     """`name`: what it is about. `line`: its command, which also goes on after an interruption."""
 
@@ -84,12 +75,8 @@ class Work:
     """The statements of a wizard."""
     watch: str = ""
     """The command for the time after the commit, if `line` cannot be repeated then."""
-    doubt: str = ""
-    """A question about the warnings, for a person at a terminal. A script goes on."""
     facts: tuple[str, ...] = ()
     """What the plan has found out, as sentences."""
-    offer: Offer | None = None
-    """A person at a terminal can take it instead. A script goes on."""
     risks: tuple[Risk, ...] = ()
     """Ways to lose data or to run something twice. The user has to accept each by its name."""
     meant: tuple[RiskCode, ...] = ()

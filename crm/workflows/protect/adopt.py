@@ -226,7 +226,6 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
         edit,
         takeover.prove,
         settled=SETTLED,
-        warnings=tuple(databases.hints(takeover.new_units, ip)),
     )
     work = cron_jobs.added_to(work, target, configuration, hosts, wish.cron)
     work = access.added_to(config_test.added_to(work, configuration, wish.test), target, configuration, wish.access)

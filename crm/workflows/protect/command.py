@@ -9,12 +9,12 @@ from crm.workflows.protect.access.request import AccessRequest
 from crm.workflows.protect.data.request import DataRequest
 from crm.workflows.protect.guests.request import GuestRequest
 from crm.workflows.protect.options import Kind, Option, Request, Typed, options_of
-from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.protect.request import LeaveRequest, ProtectRequest
 lazy from agents.services.guests.facts import CONTAINER, MACHINE
 lazy from crm.admin.editing.configuration import Configuration
 lazy from crm.admin.verbs.target import Target
 lazy from crm.workflows.driver.plan import Work
-lazy from crm.workflows.protect import proposal
+lazy from crm.workflows.protect import following
 lazy from crm.workflows.protect.compose import adopt as compose
 lazy from crm.workflows.protect.compose.request import UNKNOWN_UNIT, ComposeRequest
 lazy from crm.workflows.protect.data import adopt
@@ -50,21 +50,22 @@ class Command(Request):
         bool, Option("--no-check", "Remove the service's checks.", "Remove the checks", Kind.WITH_ADDRESS)
     ] = False
     as_proposed: Annotated[bool, Option(
-        "--as-proposed", "Also protect the folders and units that the command finds.", "Add what is found", Kind.UNITS,
-        note="The folders and units that belong to the application. The plan shows them before anything changes",
-        usual=True, key="proposal", choices=("only propose them", "protect them, too"),
+        "--as-proposed", "Has no effect: what the command finds always follows.", kinds=Kind.UNITS,
+        no_field="only scripts for 0.6.0 have it",
     )] = False  # fmt: skip
 
 
 _ORDER: Final = (
     "units --ip --check --no-check --name --node --folder --no-folder --exclude --source --reload-on --reload-with "
-    "--vm --live --container --image --publish --volume --env --needs --restart-with --beside --no-needs --as-proposed "
-    "--test --data --data-size --data-device --probe-port --dns-name --dns-address --dns-key --dns-server --dns-ttl "
-    "--dns-command --compose --cron"
+    "--vm --live --container --image --publish --volume --env --needs --restart-with --beside --no-needs --leave "
+    "--no-leave --as-proposed --test --data --data-size --data-device --probe-port --dns-name --dns-address --dns-key "
+    "--dns-server --dns-ttl --dns-command --compose --cron"
 )
 """The order in the help and in the forms. An option that is not named here comes after these."""
 _FOUND: Final = {
-    each.flag: each for part in (Command, ProtectRequest, GuestRequest, DataRequest) for each in options_of(part)
+    each.flag: each
+    for part in (Command, ProtectRequest, GuestRequest, DataRequest, LeaveRequest)
+    for each in options_of(part)
 }
 OPTIONS: Final = frozendict({flag: _FOUND[flag] for flag in (*_ORDER.split(), *_FOUND)})
 
@@ -84,7 +85,7 @@ def planner(typed: Typed, dns_key: str = "") -> Callable[[Target, Configuration]
         wish = replace(wish, folders=replace(wish.folders, source=""))
     if command.compose:
         return partial(compose.plan, wish=ComposeRequest(wish, data))
-    return partial(proposal.plan, wish=wish, data=data, accepted=command.as_proposed)
+    return partial(following.plan, wish=wish, data=data, leave=LeaveRequest().filled(typed).checked())
 
 
 def _kind_of(typed: Typed) -> Kind:

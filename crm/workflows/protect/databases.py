@@ -1,4 +1,4 @@
-"""Recognizes the units of databases. `crm protect` moves a unit without its data, so a wizard is usually the way."""
+"""Recognizes the units of databases. Their data need a wizard's replication, a volume or shared storage."""
 
 import re
 from collections.abc import Collection, Iterator
@@ -9,6 +9,8 @@ lazy from lxml.etree import _Element
 from agents.common import known_agents
 from crm.cib import claims
 from crm.cib.settings import Reader
+from crm.workflows.protect.data.resources import of_service
+from crm.workflows.protect.service import Service, services
 
 _VERSION: Final = re.compile(r"/(?:pgsql|postgresql)[-/](\d+)\b")
 
@@ -18,9 +20,24 @@ def hints(units: Collection[str], ip: str) -> Iterator[str]:
     for unit in units:
         if wizard := known_agents.of_unit(unit).wizard:
             yield (
-                f"{unit} is a database. Without shared storage, each node serves its own data. "
+                f"{unit} is a database, and each node would serve its own data. "
                 f"For replicated data, use instead:  crm script run {wizard} ip={ip or 'ADDRESS'}"
             )
+
+
+def has_file_system(cib: _Element, own: Collection[Service], mounted: Collection[str]) -> bool:
+    """Return whether a service has a volume or mounts shared storage. `mounted`: the folders of `--data`."""
+    settings = Reader(cib)
+    mounts = (claims.first(settings, one, known_agents.Kind.MOUNT_POINT) for each in own for one in each.others)
+    return bool(mounted) or any(mounts) or any(of_service(cib, each.name) for each in own)
+
+
+def without_volume(before: _Element, after: _Element, ip: str) -> Iterator[str]:
+    """Yield a problem for each database that a change adds to a service without such a file system."""
+    known, planned = ({unit for each in services(cib) for unit in each.units} for cib in (before, after))
+    if found := list(hints(sorted(planned - known), ip)):
+        yield from found
+        yield "or put its data onto a volume, with --data FOLDER"
 
 
 def replicated_already(cib: _Element, units: Collection[str]) -> Iterator[str]:

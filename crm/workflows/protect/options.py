@@ -29,7 +29,7 @@ class Kind(Flag):
 @dataclass(frozen=True, slots=True)
 class Option:
     usage: str
-    """As in the help: `--cron FILE`, `--as-proposed` or `--live/--no-live`."""
+    """As in the help: `--cron FILE`, `--no-check` or `--live/--no-live`."""
     help: str
     label: str = ""
     """That of its field in the console. Without one, `no_field` says why."""

@@ -18,11 +18,15 @@ def unsettled(state: ClusterState) -> Iterator[str]:
     yield from (f"{node.name} is lost and not fenced yet; see:  crm status" for node in state.nodes if node.unclean)
 
 
+def of_fencing(state: ClusterState) -> Iterator[str]:
+    if fence_reach.without_device(state.cib):
+        yield "the cluster starts nothing until it can switch off a lost node; first run:  crm fencing setup"
+
+
 def of_cluster(state: ClusterState) -> Iterator[str]:
     """Yield the reasons why the cluster would not restart a unit that systemd no longer restarts."""
     yield from unsettled(state)
-    if fence_reach.without_device(state.cib):
-        yield "the cluster starts nothing until it can switch off a lost node; first run:  crm fencing setup"
+    yield from of_fencing(state)
     if state.options.maintenance_mode:
         yield "the cluster is in maintenance; see:  crm maintenance off"
 

@@ -1,17 +1,12 @@
-"""Finds what an application has beside the units that a user names, and proposes the command that protects all of it.
+"""Finds what an application has beside the units that a user names. `following` carries that proposal out.
 
 Theory of operation. Each node tells what it finds (`agents.services.units.discovery`). The node that runs the
-application decides, and the others show which of its files they lack. A proposal only adds to a wish. Without the
-user's consent, the wish is carried out as it was typed. A place that the application has chosen is proposed only if
-its user may write there on each node that has files in it.
-
-Folders go onto a volume, so that nothing depends on recognising a database. The plan of `--data` decides whether the
-nodes can have one. If they cannot, the mirror is proposed, with the reason. A service for which the user has chosen the
-mirror keeps it, unless a new folder has a store. What belongs to each node is left out (`neighbours`).
+application decides, and the others show which of its files they lack. A proposal only adds to a wish. A place that the
+application has chosen is proposed only if its user may write there on each node that has files in it. What belongs to
+each node is left out (`neighbours`), and so is what a person has named (`leaving`).
 """
 
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
-from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Final
@@ -19,45 +14,27 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.checks import node_comparison
-from agents.checks.check import Topic
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
-from agents.common.formats import mirror_attributes
-from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import Kind
-from agents.common.secrecy import covered
 from agents.runner.systemd.units import unit_name
 from agents.services.units.facts import Belongings, Place
 from agents.storage.mirror.scope import is_within
-from crm.admin.editing.configuration import Configuration
-from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import Target, read
-from crm.api.status_answer import StatusAnswer
+from crm.admin.verbs.target import Target
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.health.checks.required_checks import foreign_places
-from crm.health.proof import Proof
 from crm.policy.reasons.words import listed
-from crm.workflows.driver.plan import Offer, Report, Run, Work
-from crm.workflows.protect import neighbours, nodes, problems
-from crm.workflows.protect.data import adopt
-from crm.workflows.protect.data.request import DataRequest
-from crm.workflows.protect.data.resources import of_service
-from crm.workflows.protect.folders.resources import mirror_of
+from crm.workflows.protect import databases, leaving, neighbours, nodes, problems
 from crm.workflows.protect.neighbours import Found
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import allowed, services
 from crm.workflows.steps import orders
-from crm.workflows.wizards.recipes import WizardError
 
-_NO_DATA: Final = DataRequest()
-OPTION: Final = "--as-proposed"
 MAX_NAMED: Final = 6
-MAX_REASONS: Final = 2
 MAX_STEPS: Final = 3
 """A companion can have companions of its own, up to this depth."""
-FIRST_CHECK_S: Final = 10
 
 
 @dataclass(frozen=True, slots=True)
@@ -72,111 +49,24 @@ class Proposal:
     names_store: bool = False
     places: tuple[Place, ...] = ()
     """Those that `wish` adds as folders."""
-    data: DataRequest = _NO_DATA
-
-    @property
-    def line(self) -> str:
-        return covered(f"{self.wish.line} {command_line(self.data.words)}".rstrip())
-
-
-def plan(
-    target: Target,
-    configuration: Configuration,
-    wish: ProtectRequest,
-    data: DataRequest = _NO_DATA,
-    *,
-    accepted: bool = False,
-) -> Work:
-    """Plan `crm protect` for units. `accepted`: carry out the proposal, and not just the wish."""
-    try:
-        proposal = propose(target, configuration.base, wish, data.folders)
-    except (ApiError, WizardError) as error:
-        if accepted:
-            raise
-        unknown = f"Vigil could not look for state that does not follow: {getattr(error, 'message', error)}"
-        work = _with(adopt.plan(target, configuration, wish, data), Proposal(wish, left=(unknown,)))
-        return replace(work, warnings=(*work.warnings, unknown))  # A preview has no report.
-    proposal, trial = _with_volume(target, configuration, wish, replace(proposal, data=data))
-    if accepted and trial:
-        work, configuration.root[:] = trial[0], list(trial[1].root)
-    else:
-        work = adopt.plan(target, configuration, proposal.wish if accepted else wish, data)
-    if accepted or not proposal.gaps:
-        facts = (*proposal.facts, f"The command is:  {covered(work.line)}") if proposal.gaps else proposal.facts
-        return replace(_with(work, proposal), facts=facts, doubt="" if proposal.names_store else work.doubt)
-    line = proposal.line
-    gap = f"{listed(proposal.gaps, MAX_NAMED)} will not follow. Repeat the command with {OPTION}, or type:  {line}"
-    work = _with(work, replace(proposal, left=(gap, *proposal.left)), [each.path for each in proposal.places])
-    return replace(work, facts=proposal.facts, offer=Offer(line, partial(plan, wish=wish, data=data, accepted=True)))
+    hosts: tuple[str, ...] = ()
+    absent: tuple[str, ...] = ()
+    """Those of the `hosts` that are off."""
+    unconfirmed: tuple[str, ...] = ()
+    """The places that the application has chosen, and that are not its user's on another node."""
+    disputed: tuple[tuple[str, str], ...] = ()
+    """The places whose data on another node may be the ones that count, each with that node."""
+    unknown: tuple[str, ...] = ()
+    """Why there may be further data."""
 
 
-def _with_volume(
-    target: Target, configuration: Configuration, typed: ProtectRequest, proposal: Proposal
-) -> tuple[Proposal, tuple[Work, Configuration] | None]:
-    """Return the proposal with `--data` where that is due and possible, and then also its plan."""
-    cib, folders = configuration.base, [each.path for each in proposal.places if not each.is_file]
-    if not folders or _keeps_mirror(cib, typed, proposal):
-        return proposal, None
-    files, given = proposal.wish.folders, proposal.data
-    mirrored = tuple(each for each in files.added if each not in folders)
-    wish = replace(proposal.wish, folders=replace(files, added=mirrored, source=files.source if mirrored else ""))
-    outer = [each for each in given.folders if not _is_in(each, folders)]
-    trial = Configuration(cib, deepcopy(configuration.root))
-    try:
-        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
-        work = adopt.plan(target, trial, wish, data)
-    except (ApiError, WizardError) as error:
-        reasons = error.problems[:MAX_REASONS] if isinstance(error, WizardError) else [error.message]
-        why = "; ".join(map(str, reasons)) or str(error)
-        facts = (*proposal.facts, f"--data would lose no flushed write, but {why}")
-        return replace(
-            proposal, wish=replace(proposal.wish, folders=replace(files, lacks_volume=True)), facts=facts
-        ), None
-    facts = tuple(each.removesuffix(f" {mirror_attributes.STORE_RISK}.") for each in proposal.facts)
-    return replace(proposal, wish=wish, data=data, facts=facts), (work, trial)
+def propose(
+    target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequence[str] = (), left_out: Sequence[str] = ()
+) -> Proposal:
+    """Ask the nodes. Raise ApiError if one cannot answer.
 
-
-def _keeps_mirror(cib: _Element, typed: ProtectRequest, proposal: Proposal) -> bool:
-    """Return whether the user has chosen the mirror for this service, now or earlier, and nothing speaks against it."""
-    own = [each.name for each in services(cib) if typed.is_about(each)]
-    has_volume = proposal.data.folders or any(of_service(cib, each) for each in own)
-    has_mirror = replace(typed.folders, source="", removed=()).words or mirror_of(cib, *own) is not None
-    return bool(has_mirror) and not (has_volume or proposal.names_store)
-
-
-def _with(work: Work, proposal: Proposal, declined: Sequence[str] = ()) -> Work:
-    """`declined`: the places of state that the typed wish leaves behind."""
-    if (prove := work.proof) is None:
-        return work
-
-    def proof(run: Run) -> Report:
-        found = prove(run)
-        catching_up.wait(partial(_unchecked, run.target, work.name), FIRST_CHECK_S)
-        if declined and found.proof:
-            left = f"A failover would leave the data in {listed(declined, MAX_NAMED)} behind."
-            found = found.followed_by(Report((), proof=Proof(left=(left,)).failover, unproven=(left,)))
-        return replace(found, remaining=tuple(dict.fromkeys((*proposal.left, *found.remaining))))
-
-    return replace(work, proof=proof)
-
-
-def _unchecked(target: Target, name: str) -> str:
-    """Return a node that has not yet noted the settings. An edit before that would count as part of the set-up."""
-    units = {
-        each.get("id")
-        for service in services(read(target))
-        if service.name == name
-        for each in service.units.values()
-        if each.get("class") == "systemd"
-    }
-    for node, rows in StatusAnswer.ask(target).conditions.items():
-        if rows and not units <= {each["subject"] for each in rows if each["kind"] == Topic.UNIT and each["checked"]}:
-            return str(node)
-    return ""
-
-
-def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequence[str] = ()) -> Proposal:
-    """Ask the nodes. `mounted`: the folders of a new volume. Raise ApiError or WizardError if a node cannot answer."""
+    `mounted`: the folders of a new volume. `left_out`: the places, units and files of cron that a person has named.
+    """
     known_services, state = services(cib), state_in(cib)
     own = [each for each in known_services if wish.is_about(each)]
     names = {unit_name(name) for each in own for name in (each.name, *each.members)}
@@ -194,22 +84,44 @@ def propose(target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequen
     ask = partial(_ask, target, followed=followed, foreign=foreign)
     found = {node: ask(node, units) for node in online}
     home = max(found, key=lambda node: _claim(found[node]))
-    companions, apart = _companions(found, home, taken, ask)
+    companions, apart, lacking = _companions(found, home, {*taken, *left_out}, ask)
     found = {node: {unit: each[unit] for unit in (*units, *companions)} for node, each in found.items()}
     if folders := neighbours.folders(found, home):  # The node then names what lies beside them.
         found[home] = _ask(target, home, list(found[home]), (*followed, *folders), (*foreign, *folders))
-    wanted, seen = [each.path for each in _wanted(found, home)], (each.places for each in found[home].values())
-    if chosen := [each.path for places in seen for each in places if each.chosen_by and _is_in(each.path, wanted)]:
-        # A node tells its rights for the places that follow.
-        rights = {node: _ask(target, node, list(found[node]), chosen) for node in online if node != home}
-        rights |= {node: dict.fromkeys(found[home], Belongings()) for node in hosts if node not in online}
-        found[home] = {unit: _confirmed(each, chosen, unit, rights) for unit, each in found[home].items()}
+
+    def is_left(place: Place) -> bool:
+        named = (*left_out, *wish.folders.added)
+        return _is_in(place.path, named) or leaving.is_accepted(cib, own, place.path, state.now)
+
+    has_volume = databases.has_file_system(cib, own, mounted)
+    found[home] = {unit: _without(each, is_left, unit, has_volume=has_volume) for unit, each in found[home].items()}
+    unconfirmed = _unconfirmed(target, found, home)
     has_address = bool(wish.ip or wish.access.words or any(each.addresses or each.access for each in own))
-    cron = _cron_files(found, taken) if len(online) == len(hosts) else []
+    cron = [each for each in _cron_files(found, taken) if each not in left_out]
     # With a resource's name, the units of the command must be those of the resource.
     base = replace(wish, units=tuple(units)) if (companions or cron) and own else wish
-    proposal = judge(base, found, home, companions, cron, has_address=has_address)
-    return replace(proposal, facts=(*proposal.facts, *neighbours.described(apart, folders)))
+    proposal = judge(base, found, home, companions, cron, left_out, has_address=has_address, is_new=not own)
+    absent = tuple(each for each in hosts if each not in online)
+    is_unseen = not own and not _runs(found[home])
+    return replace(
+        proposal,
+        facts=(*proposal.facts, *neighbours.described(apart, folders)),
+        left=(*lacking, *proposal.left),
+        hosts=tuple(hosts),
+        absent=absent,
+        unconfirmed=unconfirmed,
+        unknown=(*proposal.unknown, *(f"{node} is offline, and may have them" for node in absent if is_unseen)),
+    )
+
+
+def _without(own: Belongings, is_left: Callable[[Place], bool], unit: str, *, has_volume: bool) -> Belongings:
+    """Drop the places that a person has decided about. Those of a database are only for a volume."""
+    places = own.places if has_volume or not known_agents.of_unit(unit).wizard else ()
+    return replace(
+        own,
+        places=[each for each in places if not is_left(each)],
+        refused=[each for each in own.refused if not is_left(each)],
+    )
 
 
 def _companions(
@@ -217,17 +129,20 @@ def _companions(
     home: str,
     taken: Collection[str],
     ask: Callable[[str, Sequence[str]], Mapping[str, Belongings]],
-) -> tuple[list[str], list[str]]:
-    """Return the companions, and those that belong to each node instead. Add the answers about both to `found`."""
-    units, companions, apart = list(found[home]), list[str](), list[str]()
+) -> tuple[list[str], list[str], list[str]]:
+    """Return the companions, those of each node, and sentences about those that a node lacks. Add to `found`."""
+    units, companions, apart, lacking = list(found[home]), list[str](), list[str](), list[str]()
     for _ in range(MAX_STEPS):
         offered = dict.fromkeys(name for unit in (*units, *companions) for name in found[home][unit].companions)
         new = [each for each in offered if each not in {*taken, *found[home]} and not known_agents.of_unit(each).wizard]
         for node in found if new else ():
             found[node] |= ask(node, new)
-        for unit in (each for each in new if all(answers[each].installed for answers in found.values())):
-            (apart if neighbours.is_of_each_node(unit, units, found) else companions).append(unit)
-    return companions, apart
+        for unit in new:
+            if without := [node for node, answers in found.items() if not answers[unit].installed]:
+                lacking.append(f"{unit} stays on {home}. Install it on {listed(without)}, and repeat the command.")
+            else:
+                (apart if neighbours.is_of_each_node(unit, units, found) else companions).append(unit)
+    return companions, apart, lacking
 
 
 def _cron_files(found: Found, taken: Collection[str]) -> list[str]:
@@ -246,21 +161,20 @@ def _mixed(answers: Mapping[str, Belongings]) -> set[str]:
     return {file for each in answers.values() for file in each.cron_jobs} - whole
 
 
-def _confirmed(own: Belongings, asked: Sequence[str], unit: str, others: Found) -> Belongings:
-    """Refuse the places that a user has chosen, unless each other node confirms that they are that user's there."""
-    places, refused = [], list(own.refused)
-    for place in own.places:
-        closed = [
-            node
-            for node, each in others.items()
-            if (writers := each[unit].writers) is None
-            or {*place.chosen_by}.isdisjoint(writers.get(place.path, place.chosen_by))
-        ]
-        if closed and place.chosen_by and place.path in asked:
-            refused.append(replace(place, why=f"{place.why}; not confirmed by {' and '.join(closed)}"))
-        else:
-            places.append(place)
-    return replace(own, places=places, refused=refused)
+def _unconfirmed(target: Target, found: Found, home: str) -> tuple[str, ...]:
+    """Return the places that a user has chosen, unless each other node confirms that they are that user's there."""
+    wanted = [each.path for each in _wanted(found, home)]
+    seen = ((unit, place) for unit, each in found[home].items() for place in each.places)
+    chosen = [(unit, place) for unit, place in seen if place.chosen_by and _is_in(place.path, wanted)]
+    # A node tells its rights for the places that follow.
+    paths = [place.path for _, place in chosen]
+    others = [_ask(target, node, list(found[node]), paths) for node in found if chosen and node != home]
+
+    def is_closed(place: Place, writers: Mapping[str, Sequence[str]] | None) -> bool:
+        return writers is None or {*place.chosen_by}.isdisjoint(writers.get(place.path, place.chosen_by))
+
+    closed = (place.path for unit, place in chosen for each in others if is_closed(place, each[unit].writers))
+    return tuple(dict.fromkeys(closed))
 
 
 def judge(
@@ -269,59 +183,77 @@ def judge(
     home: str,
     companions: Sequence[str],
     cron: Sequence[str] = (),
+    left_out: Sequence[str] = (),
     *,
     has_address: bool,
+    is_new: bool = True,
 ) -> Proposal:
-    """Return the proposal for the answers of the nodes."""
-    # If it runs on several nodes or on none, only the user knows whose files count.
+    """Return the proposal for the answers of the nodes. `is_new`: the cluster has never moved the service."""
     here, alone = found[home], [node for node, each in found.items() if _runs(each)] == [home]
-    places = [
-        each for each in _wanted(found, home) if not _is_in(each.path, (*wish.folders.added, *wish.folders.removed))
-    ]
+    places = [each for each in _wanted(found, home) if not _is_in(each.path, wish.folders.added)]
     cron = [each for each in cron if each not in wish.cron]
     whole = replace(wish, units=(*wish.units, *companions), cron=(*wish.cron, *cron))
-    proposed = _with_places(whole, places, home if alone else "")
+    # If it runs on several nodes or on none, or may have run elsewhere, only the user knows whose files count.
+    proposed = _with_places(whole, places, is_clear=alone and is_new)
     facts = list(_of_additions(places, companions, cron))
     facts += _of_settings(here, proposed.folders.added)
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
-    facts += _refused(here, proposed)
-    facts += (
-        f"{unit} has more places than one search names. Repeat the command afterwards, or name their common folder."
-        for unit, each in here.items()
-        if each.has_more
-    )
-    left = [*_by_hand(here, proposed.cron), *_differences(found, proposed.folders.added)]
+    facts += _refused(here)
+    left = [*_by_hand(here, (*proposed.cron, *left_out)), *_differences(found, proposed.folders.added)]
     if ports and not has_address:
         left.append(
             f"Its clients need an address that moves with it:  "
             f"{command_line(('crm', 'protect', wish.units[0], '--ip', 'ADDRESS'))}"
         )
     gaps = (*(each.path for each in places), *companions, *cron)
-    return Proposal(proposed, tuple(facts), tuple(left), gaps, any(each.stores for each in places), tuple(places))
+    unknown = (
+        f"{unit} has more places than one search names; name their common folder with --data or --folder"
+        for unit, each in here.items()
+        if each.has_more
+    )
+    return Proposal(
+        proposed,
+        tuple(facts),
+        tuple(left),
+        gaps,
+        any(each.stores for each in places),
+        tuple(places),
+        disputed=tuple(_disputed(found, home, places, is_new=is_new)),
+        unknown=tuple(unknown),
+    )
+
+
+def _disputed(found: Found, home: str, places: Sequence[Place], *, is_new: bool) -> Iterator[tuple[str, str]]:
+    """Yield the places with data on an idle node, if `home` has none there, or if a failover may have left them."""
+    for node in (each for each in found if each != home and not _runs(found[each])):
+        filled = {place.path for each in found[node].values() for place in each.places if place.written}
+        doubtful = (each for each in places if not (is_new and (each.written or each.digest)))
+        yield from ((each.path, node) for each in doubtful if each.path in filled)
 
 
 def _of_additions(places: Sequence[Place], companions: Sequence[str], cron: Sequence[str]) -> Iterator[str]:
     yield from (f"State: {each.path} ({each.why})." for each in places)
     if stores := [store for each in places for store in each.stores]:
-        yield f"Stores: {listed(stores, MAX_NAMED)}. {mirror_attributes.STORE_RISK}."
+        yield f"Stores: {listed(stores, MAX_NAMED)}."
     if companions:
         yield f"Companions: {', '.join(companions)}."
     if cron:
         yield f"Cron jobs: {', '.join(cron)}."
 
 
-def _with_places(wish: ProtectRequest, places: Sequence[Place], source: str) -> ProtectRequest:
+def _with_places(wish: ProtectRequest, places: Sequence[Place], *, is_clear: bool) -> ProtectRequest:
     """Return a wish that lets these places follow by the mirror."""
     if not places:
         return wish
     folders = [each.path for each in places]
     typed = (each for each in wish.folders.added if not _is_in(each, folders))
-    return replace(wish, folders=replace(wish.folders, added=(*typed, *folders), source=wish.folders.source or source))
+    files = replace(wish.folders, added=(*typed, *folders), found_in_use=tuple(folders) if is_clear else ())
+    return replace(wish, folders=files)
 
 
 def _wanted(found: Found, home: str) -> list[Place]:
-    """Return the places that should follow. A database has its wizard, and code is deployed to each node."""
+    """Return the places that should follow. Code is deployed to each node."""
 
     def is_wanted(unit: str, place: Place) -> bool:
         others = (each[unit].places for node, each in found.items() if node != home)
@@ -330,8 +262,7 @@ def _wanted(found: Found, home: str) -> list[Place]:
             place.firm or place.writable or (differs and bool(place.digest) and (place.written or not place.has_code))
         )
 
-    units = (unit for unit in found[home] if not known_agents.of_unit(unit).wizard)
-    places = [place for unit in units for place in found[home][unit].places if is_wanted(unit, place)]
+    places = [place for unit, each in found[home].items() for place in each.places if is_wanted(unit, place)]
     outermost: dict[str, Place] = {}
     for place in sorted(places, key=lambda each: each.path.split("/")):
         top = outermost.setdefault(next((each for each in outermost if is_within(place.path, each)), place.path), place)
@@ -354,13 +285,12 @@ def _of_settings(here: Mapping[str, Belongings], mirrored: Sequence[str]) -> Ite
         yield f"Each node tests changed settings with:  {';  '.join(tests)}"
 
 
-def _refused(here: Mapping[str, Belongings], wish: ProtectRequest) -> Iterator[str]:
+def _refused(here: Mapping[str, Belongings]) -> Iterator[str]:
     for place in {each.path: each for own in here.values() for each in own.refused}.values():
-        if not _is_in(place.path, (*wish.folders.added, *wish.folders.removed)):
-            yield (
-                f"{place.path} is left out ({place.why}): Vigil has found no right of the user "
-                f"{' or '.join(place.chosen_by)} to write there. If it is state, name it with --folder."
-            )
+        yield (
+            f"{place.path} is left out ({place.why}): Vigil has found no right of the user "
+            f"{' or '.join(place.chosen_by)} to write there. If it is state, name it with --folder."
+        )
 
 
 def _by_hand(here: Mapping[str, Belongings], moving: Sequence[str]) -> Iterator[str]:

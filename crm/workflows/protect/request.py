@@ -4,11 +4,12 @@ import re
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Self
 lazy import ipaddress
+lazy import os
 
 from crm.workflows.protect.access.request import AccessRequest
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.options import Kind, Option, Request
-lazy from agents.common.foreign_text import command_line
+lazy from agents.common.foreign_text import command_line, written_path
 lazy from agents.common.formats.step_values import UNIT_NAME
 lazy from agents.common.net.health_check import url_of
 lazy from agents.runner.systemd.units import unit_name
@@ -58,6 +59,37 @@ class NeedsRequest(Request):
     @property
     def added(self) -> tuple[str, ...]:
         return tuple(dict.fromkeys((*self.needs, *self.restart_with, *self.beside)))
+
+
+@dataclass(frozen=True, slots=True)
+class LeaveRequest(Request):
+    """Places, units and files of cron that do not follow the service, although the command finds them."""
+
+    added: Annotated[tuple[str, ...], Option(
+        "--leave NAME", "This place, unit or cron file need not follow. Repeatable.", "Leave behind", Kind.UNITS,
+        hint="such as /srv/thumbnails shop-report.timer", usual=True,
+        note="Places, units or files of cron that the plan finds, and that the service does not need elsewhere",
+    )] = ()  # fmt: skip
+    removed: Annotated[tuple[str, ...], Option(
+        "--no-leave NAME", "Let it follow after all. Repeatable.", "No longer leave behind", Kind.UNITS,
+    )] = ()  # fmt: skip
+
+    def checked(self) -> Self:
+        names = {each: _left_name(each) for each in (*self.added, *self.removed)}
+        expected = "expected the whole path of a place or of a cron file, or a unit such as shop.timer"
+        problems = [f"{each!r} cannot be left out; {expected}" for each, name in names.items() if not name]
+        added, removed = (tuple(dict.fromkeys(map(names.__getitem__, each))) for each in (self.added, self.removed))
+        problems += [f"--leave and --no-leave both name {each}" for each in added if each and each in removed]
+        if problems:
+            raise WizardError("nothing was changed", problems)
+        return replace(self, added=added, removed=removed)
+
+
+def _left_name(typed: str) -> str:
+    """Return the usual spelling of a path or of a unit, or ""."""
+    if typed.startswith("/"):
+        return written_path(os.path.normpath(f"/{typed.lstrip('/')}")).rstrip("/")
+    return unit_name(typed) if UNIT_NAME.fullmatch(typed) else ""
 
 
 @dataclass(frozen=True, slots=True)

@@ -62,7 +62,7 @@ def remedies(hosts: Hosts) -> dict[str, str]:
 
 
 def test_jobs_follow_their_service_through_an_upgrade_and_a_power_cut_and_return_to_cron(hosts: Hosts) -> None:
-    said = hosts.sh("n1", "crm --force protect till --as-proposed 2>&1")
+    said = hosts.sh("n1", "crm --force protect till 2>&1")
     assert "Cron jobs: /etc/cron.d/till, /etc/cron.daily/till, /var/spool/cron/crontabs/till." in said
     again = hosts.sh("n2", "crm protect till --cron /etc/cron.d/till")
     assert "unchanged" in again and "differs" not in again

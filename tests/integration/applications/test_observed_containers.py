@@ -47,12 +47,8 @@ def left_behind(hosts: Hosts, service: str) -> dict[str, str]:
     return {place: remedy for place, remedy in found.items() if place in warning}
 
 
-def follow(hosts: Hosts, remedy: str) -> None:
-    hosts.sh("n1", remedy.splitlines()[0].partition(":  ")[2].replace("crm ", "crm --force ", 1))
-
-
 @pytest.mark.parametrize("name", ["run", "kept"])
-def test_each_place_of_a_container_is_named_and_its_volumes_can_follow(hosts: Hosts, name: str) -> None:
+def test_each_place_of_a_container_is_named_and_its_volumes_follow(hosts: Hosts, name: str) -> None:
     """The unit `run` makes a new container at each start, and `kept` starts the same one again."""
     name = f"shop-{name}"
     options = f"--name {name} --stop-signal KILL -v /srv/{name}:/bound -v {name}:/named -v /unnamed {IMAGE} sleep 9999"
@@ -70,15 +66,12 @@ def test_each_place_of_a_container_is_named_and_its_volumes_can_follow(hosts: Ho
 
     files = "/bound/a /named/a /unnamed/a /app/orders/2027/a"
     hosts.sh("n1", f"podman exec {name} sh -c 'mkdir -p /app/orders/2027; echo order | tee {files}'")
-    volumes, own = {f"/srv/{name}", f"{VOLUMES}/{name}/_data"}, {f"{name}:/app/orders", f"{name}:/unnamed"}
+    own = {f"{name}:/app/orders", f"{name}:/unnamed"}
     left = left_behind(hosts, name)
-    assert left.keys() == volumes | own
+    assert left.keys() == own
     for place in own:
         assert "order" in hosts.sh("n1", f"podman cp {place} - | tar -xO") and "volume" in left[place]
 
-    for place in volumes:
-        follow(hosts, left[place])
-    assert left_behind(hosts, name).keys() == own
     for each in findings(hosts, (name,)):
         hosts.sh("n1", f"crm cluster accept {each['id']}")
     assert "behind" not in hosts.sh("n1", f"crm --wait resource move {name} n2 2>&1")

@@ -1,4 +1,4 @@
-"""Protects applications of which Vigil knows nothing, with only `--as-proposed` and the remedies that it prints."""
+"""Protects applications of which Vigil knows nothing, with only `crm protect UNIT` and the remedies that it prints."""
 
 import json
 import re
@@ -155,7 +155,7 @@ def test_flows_in_a_file_with_the_name_of_the_host_are_a_finding_until_it_has_a_
     stranger, folder = NAMED_AFTER_HOST, "/home/old-red/.node-red"
     stranger.store(hosts, "old")
     hosts.sh("n1", "systemctl restart old-red")  # From now on, it only reads its flows.
-    assert f"{folder}/flows_n1.json has the name" in hosts.sh("n1", "crm --force protect old-red --as-proposed")
+    assert f"{folder}/flows_n1.json has the name" in hosts.sh("n1", "crm --force protect old-red")
     assert f"{folder}/flows_n1.json" in hosts.sh("n1", "crm --preview resource move old-red n2 2>&1")
 
     fix = """sed -i 's/^module.exports = {/& flowFile: "flows.json",/' settings.js; mv flows_n1.json flows.json"""
@@ -166,7 +166,7 @@ def test_flows_in_a_file_with_the_name_of_the_host_are_a_finding_until_it_has_a_
 def test_the_writes_of_php_fpm_count_for_the_web_server_in_front_of_it(hosts: Hosts) -> None:
     site = "curl -fsS --noproxy '*' localhost:8080/"
     stranger = Stranger(Application("nginx", "", "", {}), f"{site}?add=$KEY", f"{site} | grep -x $KEY")
-    hosts.sh("n1", "crm --force protect nginx --as-proposed")
+    hosts.sh("n1", "crm --force protect nginx")
     stranger.store(hosts, "first")
     assert stranger.follow_remedies(hosts) == ["/srv/orders"]
     move_with_all(hosts, stranger, "first")

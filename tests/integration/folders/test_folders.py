@@ -42,7 +42,7 @@ def shop() -> Iterator[Shop]:
         made.install("shop.service", "[Service]\nWorkingDirectory=/srv\nExecStart=/bin/sleep infinity\n")
         made.sh("n2", "mkdir /srv/shop; echo first > /srv/shop/first; systemctl start shop")
         pid = made.shows("n2", "shop", "MainPID")
-        made.sh("n1", "crm protect shop --folder /srv/shop")
+        made.sh("n1", "crm protect shop --folder /srv/shop --accept fencing-disabled")
         assert made.roles() == ("n2", "n1") and made.shows("n2", "shop", "MainPID") == pid
         yield made
 

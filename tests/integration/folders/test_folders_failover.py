@@ -32,7 +32,8 @@ def site(nodes: int, command: str = "/bin/sleep infinity") -> Iterator[Shop]:
             f'primitive shop ocf:vigil:Process params command="{command}" meta resource-stickiness=10\n'
             "location begin shop 1000: n1"
         )
-        shop.sh("n1", "crm -w configure delete begin && crm protect shop --folder /srv/shop --source n1")
+        shop.sh("n1", "crm -w configure delete begin")
+        shop.sh("n1", "crm protect shop --folder /srv/shop --source n1 --accept store-in-mirror")
         yield shop
 
 

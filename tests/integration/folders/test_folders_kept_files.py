@@ -25,7 +25,7 @@ def shop() -> Iterator[Shop]:
         made.sh("n1", "mkdir -p /srv/shop/uploads/2026 /srv/shop/tmp; cd /srv/shop; echo deny > .htaccess")
         made.sh("n1", "cd /srv/shop; for i in $(seq 30); do echo $i > uploads/2026/p$i; done")
         made.sh("n1", "chown -R www-data: /srv/shop; chmod 2750 /srv/shop/uploads/2026; systemctl start shop")
-        made.sh("n1", "crm protect shop --folder /srv/shop")
+        made.sh("n1", "crm protect shop --folder /srv/shop --accept fencing-disabled")
         yield made
 
 

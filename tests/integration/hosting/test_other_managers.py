@@ -186,7 +186,7 @@ def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
     hosts.sh("n2", "systemctl enable podman-restart")
     assert "n2: podman starts mall-worker at boot" in hosts.sh("n1", protect, 1)
     hosts.sh("n2", "systemctl disable podman-restart")
-    said = hosts.sh("n1", protect)
+    said = hosts.sh("n1", f"{protect} 2>&1")
     assert "mall.service is watched through mall-web, mall-worker" in said and "--folder /srv/Mall/uploads" in said
 
     hosts.sh("n1", "podman kill mall-web")

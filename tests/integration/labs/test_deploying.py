@@ -59,7 +59,7 @@ def test_without_a_mirror_the_other_node_serves_the_old_release(shop):
 
 def test_with_a_mirror_a_release_reaches_all_nodes(shop):
     shop.sh("n1", "rm -r /srv/shop")
-    shop.sh("n2", "crm protect shop --folder /srv/shop")
+    shop.sh("n2", "crm protect shop --folder /srv/shop --accept fencing-disabled")
     assert shop.roles() == ("n2", "n1")
     shop.type("n2", TRY, "broken", 1)
     shop.type("n2", UNDO + END_TRY)

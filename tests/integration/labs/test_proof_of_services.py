@@ -40,15 +40,13 @@ def test_the_control_port_of_a_dhcp_server_proves_nothing(site):
     site.sh("n1", "systemctl start kea-dhcp4-server")
     site.serve("n1", "control", 8000)
     site.wait(lambda: site.sh("n1", "ss -Hlun sport = 67"), "Kea does not listen")
-    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)}"
+    protect = f"protect kea-dhcp4-server control --ip {site.ip(102)} --accept fencing-disabled --accept store-in-mirror"
     first = answer(site, protect, 1)
     assert first["proof"] == "failed" and f"does not serve DHCP at {site.ip(102)}" in first["failures"][0]
 
     site.sh("n1", first["failures"][-1].partition(":  ")[2].replace("crm ", "crm --force ", 1))
     site.wait(lambda: site.sh("n1", f"ss -Hlun src {site.ip(102)}:67"), "Kea does not listen at the address")
-    declined = answer(site, protect, 0)
-    assert declined["proof"] == "failed" and "leave the data in /var/lib/kea behind" in declined["unproven"][-1]
-    second = answer(site, f"{protect} --as-proposed", 0)
+    second = answer(site, protect, 0)
     assert (second["good"], second["proof"]) == (True, "untested") and "DHCP client" in second["unproven"][0]
     said = site.sh("n1", "crm --force drill kea-dhcp4-server --stay 0", 3)
     assert "has served" not in said and "Nothing has tried DHCP on UDP port 67" in said
@@ -60,7 +58,7 @@ def test_a_name_server_is_proven_by_the_advised_check_and_a_dead_zone_fails(site
         site.sh(node, "cat > /etc/bind/named.conf", text=NAMED)
         site.sh(node, "cat > /etc/bind/shop.test", text=ZONE)
     site.sh("n1", "systemctl start named")
-    advice = answer(site, f"protect named --ip {site.ip(101)}", 0)["unproven"][0]
+    advice = answer(site, f"protect named --ip {site.ip(101)} --leave /var/lib/bind", 0)["unproven"][0]
     assert answer(site, "drill named --stay 0", 3)["visits"][0]["outcome"] == "untested"
 
     said = site.sh("n1", advice.partition(":  ")[2].replace("NAME", "shop.test"))

@@ -21,6 +21,7 @@ pytestmark = [
         "/sys/fs/cgroup/systemd",
         "ocf:heartbeat:IPaddr2",
         "nginx",
+        "rsync",
         "fence_virsh",
         "sshd",
         "dpkg-deb",
@@ -347,7 +348,8 @@ def follow_the_last_steps(
         pid = beta.type("systemctl show -P MainPID nginx")
         assert PAGES.split("```\n")[1] in beta.type_and_agree(*told(4))
         assert beta.type("systemctl show -P MainPID nginx") == pid
-        assert router.run("curl", "-sf", "http://10.0.0.100/").stdout
+        beta.type("echo new > /var/www/html/news")
+        SystemdMachine.wait(lambda: "new" in alpha.type("cat /var/www/html/news || true"), "the page is not copied")
 
         cut = person.submit(alpha.type, *told(5))
         power_of_beta("off", cut)
@@ -355,7 +357,7 @@ def follow_the_last_steps(
         assert "nginx" in cut.result()
     assert [each for each in plugs.journal if "beta" in each] == ["off beta", "on beta", "off beta"]
     assert plugs["alpha"] == "on"
-    assert router.run("curl", "-sf", "http://10.0.0.100/").stdout
+    assert router.run("curl", "-sf", "http://10.0.0.100/news").stdout == "new\n"
 
 
 def test_the_guide_needs_five_commands_and_no_configure_language() -> None:

@@ -20,6 +20,7 @@ from agents.common.ipc.errors import ApiError
 from agents.common.known_agents import Kind
 from agents.storage.mirror.inventory import Stock
 from agents.storage.mirror.scope import SHELF, Scope, is_within
+from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs import unmanaged
 from crm.admin.verbs.documents import DocumentTarget
@@ -31,8 +32,11 @@ from crm.api.node_names import spelled
 from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.cib.settings import Reader
+from crm.health.codes import Code
+from crm.health.finding import Identity
 from crm.policy.forecast import rounds
 from crm.policy.model import INFINITY, ClusterState
+from crm.policy.reasons.words import listed
 from crm.policy.replicas import copies
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
@@ -45,11 +49,16 @@ from crm.workflows.protect.service import Service, allowed, only_on
 from crm.workflows.protect.work import SETTLED, refusal
 from crm.workflows.wizards.recipes import WizardError
 
+MAX_NAMED: Final = 6
 PROMOTION_S: Final = 300
 CLOCKS_S: Final = 5
 """A first era is the time of the source's clock, which may be so much behind this node's."""
 FIRST_COPY_S: Final = 30
 """Time for which the command waits for the spares. A longer copy goes on without it."""
+
+
+class DifferentFilesError(WizardError):
+    """Only a person knows whose files count."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -65,7 +74,9 @@ class Arrangement:
     questions: tuple[str, ...] = ()
     remaining: tuple[str, ...] = ()
     stores: tuple[str, ...] = ()
-    adds_store: bool = False
+    new: tuple[str, ...] = ()
+    """The folders that are not mirrored yet."""
+    is_fenced: bool = True
     lacks_volume: bool = False
     overruled: tuple[str, ...] = ()
     """The nodes whose differences in the `compared` folders the user has seen, and has decided against."""
@@ -81,17 +92,24 @@ class Arrangement:
         return Scope.of(self.scope.roots, self.scope.excluded).digest
 
     def warning_in(self, work: Work) -> Work:
-        """Return a plan that also warns of the stores."""
-        texts = (
-            f"{each} is a store: it stays open to be rewritten or appended to. {mirror_attributes.STORE_RISK}."
-            for each in self.stores
-        )
-        doubt = (
-            f"A store needs --data ({mirror_attributes.STORE_GUIDE}). Mirror it all the same?"
-            if self.adds_store
-            else ""
-        )
-        return replace(work, warnings=(*work.warnings, *texts), doubt=doubt)
+        """Return a plan that also has the risks of the new folders, and warns of the stores in the others."""
+        added = [each for each in self.stores if Scope(self.new).root_of(each)]
+        texts = (_of_stores([each]) for each in self.stores if each not in added)
+        return replace(work, warnings=(*work.warnings, *texts), risks=(*work.risks, *self._named_risks(added)))
+
+    def _named_risks(self, stores: Sequence[str]) -> Iterator[Risk]:
+        if self.new and not self.is_fenced:
+            text = (
+                f"Fencing is off. After a split, two nodes can write to {listed(self.new, MAX_NAMED)}, "
+                "and the service then goes on without the writes of one of them."
+            )
+            yield Risk(RiskCode.FENCING_DISABLED, "", text, "crm fencing setup", (Identity(Code.FENCING_DISABLED).id,))
+        if stores:
+            text = _of_stores(stores) + " A volume needs DRBD on two nodes: crm help guide/data." * self.lacks_volume
+            safe = mirror_attributes.move_of(stores[0], self.scope.roots, self.mirror.listed("units"))
+            items = dict.fromkeys(map(mirror_attributes.name_store, stores))
+            findings = (Identity(Code.STORE_IN_MIRROR, self.mirror.clone, item=each).id for each in items)
+            yield Risk(RiskCode.STORE_IN_MIRROR, self.mirror.service, text, safe, tuple(findings))
 
     def assume(self, configuration: Configuration, now_s: int) -> None:
         """Change a configuration and its status to what they are after `prepare`."""
@@ -164,9 +182,7 @@ class Arrangement:
         return list(map(self._risk_of, self.stores))
 
     def _risk_of(self, store: str) -> str:
-        risk = (
-            f"After a crash, the spare's copy of {store} can be old or damaged, because the application keeps it open."
-        )
+        risk = f"After a crash, the spare's copy of {store} can be old or damaged, because it is changed in place."
         if self.lacks_volume:
             return f"{risk} These nodes cannot have a volume, so keep a backup:  crm help guide/backup"
         line = mirror_attributes.move_of(store, self.scope.roots, self.mirror.listed("units"))
@@ -256,7 +272,8 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderR
             raise refusal(subject.name, [f"{subject.name} has no folders; expected --folder PATH"])
         return None
     before = present or resources.proposed(state.cib, subject.name)
-    made = replace(_begun(state, before, subject, wish), lacks_volume=wish.lacks_volume)
+    made = _begun(state, before, subject, wish)
+    made = replace(made, lacks_volume=wish.lacks_volume, is_fenced=state.options.fencing_enabled)
     if not made.scope.roots:
         return made
     online = [node.name for node in state.nodes if node.name in subject.nodes and node.online and not node.unclean]
@@ -268,7 +285,7 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderR
         return arrange(target, state, subject, wish.leading_to(private))
     if problems := list(choice.problems(state, online)):
         raise refusal(subject.name, problems)
-    return choice.applied_to(made)
+    return choice.applied_to(made, wish.found_in_use)
 
 
 def _begun(state: ClusterState, before: Mirror, subject: Subject, wish: FolderRequest) -> Arrangement:
@@ -304,6 +321,7 @@ class _Choice:
             yield from self._obstacles()
         if new or self.is_needed:
             yield from problems.of_cluster(state) if self.is_first else problems.unsettled(state)
+            yield from problems.of_fencing(state) if new and not self.is_first else ()
             yield from _unfit(state, source, online)
         if new and not self.is_needed and source != self.primary:
             yield f"a new folder comes from the node of the service; first let {self.subject.name} run on {source}"
@@ -311,14 +329,22 @@ class _Choice:
             if source in self.found and not self.found[source].contents[each].exists:
                 yield f"{each} does not exist on {source}, which would be the source"
 
-    def applied_to(self, made: Arrangement) -> Arrangement:
-        """Raise WizardError if the nodes have different files, and the user has named no source."""
+    def applied_to(self, made: Arrangement, in_use: Sequence[str]) -> Arrangement:
+        """Raise WizardError if the nodes have different files, and the user has named no source.
+
+        `in_use`: the folders for which a question is enough, because the application runs on the source alone.
+        """
         found, source = self.found, self.source
         compared = made.scope.roots if self.is_needed else self.new
         differences = list(inventory.conflicts(found, source, compared))
-        if differences and not self.named:
+        unnamed = [each for each in compared if not self.named and any(inventory.conflicts(found, source, [each]))]
+        if not set(unnamed) <= set(in_use):
             advice = "choose whose files count with --source NODE; the other nodes set aside what differs"
-            raise WizardError("the nodes have different files; nothing was changed", [*differences, advice])
+            raise DifferentFilesError("the nodes have different files; nothing was changed", [*differences, advice])
+        aside = (
+            f"The files of {source} in {each} replace those of the other nodes, which set theirs aside (crm files)."
+            for each in unnamed
+        )
         steps = [
             f"{source} is the source of {each} ({inventory.summary(found[source].contents[each])})."
             for each in compared
@@ -330,12 +356,12 @@ class _Choice:
             chosen=source if self.is_needed else "",
             moves=self._moves and self.subject.name in self.subject.names,
             steps=(*made.steps, *steps),
-            questions=tuple(self._questions()),
+            questions=(*aside, *self._questions()),
             remaining=tuple(self._remaining()),
             stores=stores,
             overruled=tuple(node for node in found if differences and node != source),
             compared=tuple(compared),
-            adds_store=any(map(Scope(tuple(self.new)).root_of, stores)),
+            new=tuple(self.new),
         )
 
     @property
@@ -385,9 +411,9 @@ def _choose(
 def _changed(before: Mirror, subject: Subject, wish: FolderRequest) -> Mirror:
     paths = tuple(each for each in dict.fromkeys((*before.listed("paths"), *wish.added)) if each not in wish.removed)
     given = {}
-    for name, listed in {"paths": paths, "exclude": wish.exclude, "reload_on": wish.reload_on}.items():
+    for name, typed in {"paths": paths, "exclude": wish.exclude, "reload_on": wish.reload_on}.items():
         left = (each for each in before.listed(name) if not each.startswith("/") or Scope(paths).root_of(each))
-        if (value := tuple(left) if listed is None else listed) != before.listed(name):
+        if (value := tuple(left) if typed is None else typed) != before.listed(name):
             given[name] = " ".join(
                 each if set(each).isdisjoint(" '\"\\") and each else shlex.quote(each) for each in value
             )
@@ -454,6 +480,11 @@ def _record(state: ClusterState, name: str) -> ReplicationRecord | None:
 
 def _copies(state: ClusterState, mirror: Mirror) -> Copies | None:
     return next((each for each in copies.read(state) if each.name == mirror.id), None)
+
+
+def _of_stores(stores: Sequence[str]) -> str:
+    kind = "is a store" if len(stores) == 1 else "are stores"
+    return f"{listed(stores, MAX_NAMED)} {kind} in a mirror. {mirror_attributes.STORE_RISK}."
 
 
 def _files(stock: Stock) -> int:

@@ -47,6 +47,8 @@ class FolderRequest(Request):
     source: SourceNode = ""
     lacks_volume: bool = False
     """Whether the plan has found that the nodes cannot have a volume. No advice then names one."""
+    found_in_use: tuple[str, ...] = ()
+    """The folders that the proposal has added, if only one node runs the application. They need no `source`."""
 
     def checked(self) -> Self:
         """Return the request with plain paths. An empty word clears its list."""
@@ -64,7 +66,9 @@ class FolderRequest(Request):
             return tuple(dict.fromkeys(real.get(top, "") + path.removeprefix(top) for path, top in tops))
 
         exclude, reload_on = self.exclude and moved(self.exclude), self.reload_on and moved(self.reload_on)
-        return replace(self, added=moved(self.added), exclude=exclude, reload_on=reload_on)
+        return replace(
+            self, added=moved(self.added), found_in_use=moved(self.found_in_use), exclude=exclude, reload_on=reload_on
+        )
 
 
 def _paths(typed: Iterable[str]) -> tuple[str, ...]:

@@ -32,6 +32,7 @@ if TYPE_CHECKING:  # It needs the fixtures of the labs, and tests/storage brings
 
 QUIET_S = int(os.environ.get("VIGIL_QUIET_S", "600"))
 _LOOK_EVERY_S, _ORDINARY_INTERVAL_S = 20, 4.0
+STORES = "--accept store-in-mirror"
 LEAST_WRITES = 2
 """An application serves if it has acknowledged so many new writes."""
 
@@ -82,8 +83,8 @@ class Driver:
     def check_proposals(self) -> None:
         """The first unit alone has to lead to the units and folders of the page."""
         for each in self._applications:
-            said = self._hosts.crm(self._active, "protect", each.service, "--preview", "--json").stdout
-            line = json.loads(said)["proposal"] or f"crm protect {each.service}"
+            said = self._hosts.crm(self._active, "protect", each.service, "--preview", "--json", *STORES.split()).stdout
+            line = json.loads(said).get("proposal", f"crm protect {each.service}")
             assert line.partition(" --")[0].replace(".service", "").split()[2:] == each.units, line
             places = [re.findall(r"--(?:folder|data) \S+", text) for text in (line, each.proposed, each.commands)]
             assert sorted(places[0]) == sorted(places[1 if self._on_volume else 2]), said
@@ -131,7 +132,7 @@ class Driver:
     def protect(self) -> None:
         for each in self._applications:
             line = each.with_volume.replace("crm ", "crm --force ") if self._on_volume else each.commands
-            self._hosts.sh(self._active, line)
+            self._hosts.sh(self._active, line if self._on_volume else f"{line.rstrip()} {STORES}")
         with self._inside() as threads:
             for record in self._records:
                 threads.submit(record.client.prepare).result()

@@ -1,4 +1,4 @@
-"""Applications of which Vigil knows nothing. They get only `--as-proposed` and the remedies that it prints."""
+"""Applications of which Vigil knows nothing. They get only `crm protect UNIT` and the remedies that it prints."""
 
 import json
 from dataclasses import dataclass
@@ -52,9 +52,9 @@ class Stranger:
         return findings(hosts, (self.service, self.application.name), code)
 
     def protect(self, hosts: Hosts) -> None:
-        """Use it once, as the manual says, and accept the proposal."""
+        """Use it once, as the manual says, and protect it. The lab has no DRBD for a store."""
         self.store(hosts, "before")
-        hosts.sh("n1", f"crm --force protect {self.service} --as-proposed")
+        hosts.sh("n1", f"crm --force protect {self.service} --accept store-in-mirror")
 
     def follow_remedies(self, hosts: Hosts) -> list[str]:
         """Type the commands for the places of which a move would warn. Return these places."""
@@ -63,7 +63,7 @@ class Stranger:
         for each in left:
             assert each["item"] in warning
             command = each["remedy"].splitlines()[0].partition(":  ")[2].replace("crm ", "crm --force ", 1)
-            hosts.sh("n1", command)
+            hosts.sh("n1", f"{command} --accept store-in-mirror")
         wait_for(lambda: not any(each in left for each in self.findings(hosts)), "the end of the findings", 120)
         return [each["item"] for each in left]
 

@@ -77,8 +77,9 @@ def set_up(lab: LabCluster) -> None:
     )
     lab.wait_idle("n1")
     sh(lab, lab.place("db-ip"), f"echo > {LOGS}/session; sync -f {LOGS}")
-    protect = f"crm protect app --folder {FOLDER} --folder {QUEUE} --folder {LOGS}"
-    # The tests of upgrades run this with releases that lack the command.
+    # The tests of upgrades run this with releases that lack the option and the command.
+    accept = "$(crm -h | grep -q -e --accept && echo --accept store-in-mirror)"
+    protect = f"crm protect app --folder {FOLDER} --folder {QUEUE} --folder {LOGS} {accept}"
     renew = "if crm resource -h | grep -q renew-defaults; then crm resource renew-defaults app; fi"
     sh(lab, "n1", f"crm configure save {UNMIRRORED}; {protect}; {renew}; crm configure save {SAVED}")
 

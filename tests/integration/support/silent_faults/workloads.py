@@ -88,7 +88,8 @@ def _application(units: str, options: str = "", files: str = "") -> Callable[[Ho
     def set_up(hosts: Hosts) -> None:
         hosts.everywhere(f"{SHOP}{files}\nsystemctl daemon-reload")
         hosts.sh("n1", f"systemctl start {units}; curl -s --noproxy '*' --retry 9 --retry-connrefused 127.0.0.1:8080")
-        hosts.sh("n1", f"crm protect {units} --ip {IP} {options}")
+        data = "" if "--folder" in options else "--leave /srv/shop"
+        hosts.sh("n1", f"crm protect {units} --ip {IP} {options} {data}")
 
     return set_up
 

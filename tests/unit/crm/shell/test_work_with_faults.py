@@ -13,7 +13,7 @@ from agents.common.ipc.errors import ApiError
 from agents.databases.setup.job import Found
 from agents.services.guests import definition
 from agents.services.guests.facts import Copy, Fitness
-from agents.services.units.facts import Address, Machine, Unit
+from agents.services.units.facts import Address, Belongings, Machine, Unit
 from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Mode
 from crm.admin.verbs.documents import DocumentTarget
@@ -85,6 +85,8 @@ class Cluster:
             case "application.inspect", _:
                 unit = Unit("shop.service", running=runs, enabled=enabled, start_s=90, stop_s=90, definition="x")
                 return asdict(Machine(dict.fromkeys(params["units"].split(), unit), Address(nic="eth0", prefix=24)))
+            case "application.discover", _:
+                return {unit: asdict(Belongings(installed=True, running=runs)) for unit in params["units"].split()}
             case "guest.inspect", "find":
                 packed = definition.pack("<domain><name>mail</name></domain>")
                 own = {"image": "mail"} if params["agent"] == "Container" else {"definition": packed}

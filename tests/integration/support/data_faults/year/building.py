@@ -30,7 +30,8 @@ SET_UP = f"""
 crm protect --container wiki --image localhost/wiki:1 --ip {ADDRESSES["wiki"]} --publish {outside.Wiki.PORT}:80 \
     --volume /srv/wiki:/data --env APP_KEY={SECRET}
 crm protect wiki --folder /srv/wiki
-crm protect shop --ip {ADDRESSES["shop"]} --check http://localhost:{outside.Shop.PORT}/health --needs db
+crm protect shop --ip {ADDRESSES["shop"]} --check http://localhost:{outside.Shop.PORT}/health --needs db \
+    --leave /srv/shop
 crm alert add {outside.CHAT} --format json
 crm configure save {OLDER}
 crm protect shop --folder /srv/shop

@@ -252,7 +252,7 @@ order after-files Mandatory: shop-folders:promote shop:start
 
 
 @pytest.mark.parametrize(
-    ("more", "has_drbd", "option"), [("", True, "--as-proposed"), ("", False, "--folder"), (MIRROR, True, "--folder")]
+    ("more", "has_drbd", "option"), [("", True, ""), ("", False, "--folder"), (MIRROR, True, "--folder")]
 )
 def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(more, has_drbd, option):
     results = {"n1": Result(written=["/srv/a"], has_drbd=True), "n2": Result(has_drbd=has_drbd)}
@@ -261,7 +261,7 @@ def test_the_remedy_for_a_written_place_fits_what_the_service_uses_or_can_use(mo
     (found,) = (
         each for each in read(cib, StatusAnswer.decode(about), NOW).verdict.findings if each.code == "state-left-behind"
     )
-    assert f"crm protect shop {option}" in found.remedy
+    assert "crm protect shop" in found.remedy and ("--folder" in found.remedy) is bool(option)
 
 
 @pytest.mark.parametrize("has_drbd", [True, False])
@@ -284,3 +284,11 @@ def test_the_rest_of_a_folder_is_no_state_if_a_neighbour_uses_it_and_the_unit_do
     with (tmp_path / "shop/open/d").open("a"):
         found = look([f"{tmp_path}/shop/metrics"]).places
     assert [path for path, each in found.items() if each.written] == ["shop/keys", "shop/open"]
+
+
+@pytest.mark.parametrize(("name", "accepted"), [("/srv/a", "by --leave"), ("/srv", "by --leave"), ("/srv/a/b", "")])
+def test_a_place_that_is_left_out_by_name_is_accepted(name, accepted):
+    cib = cluster(SHOP.replace("group shop ip app", f"group shop ip app meta left-out={name}"))
+    about = overview(cib, n1=Result(written=["/srv/a"], settings_since_s=NOW), n2=Result(settings_since_s=NOW))
+    findings = read(cib, StatusAnswer.decode(about), NOW).verdict.findings
+    assert [each.accepted for each in findings if each.code == "state-left-behind"] == [accepted]

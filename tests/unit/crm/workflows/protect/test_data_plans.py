@@ -28,7 +28,7 @@ from crm.policy import inject, service_parts
 from crm.policy.replicas import drbd_bans
 from crm.workflows.driver import driver
 from crm.workflows.driver.plan import Work
-from crm.workflows.protect import proposal
+from crm.workflows.protect import following
 from crm.workflows.protect.data import resources
 from crm.workflows.protect.folders import adopt as folders
 from crm.workflows.protect.folders.request import FolderRequest
@@ -262,9 +262,9 @@ STORE = Place("/srv/shop", "it writes there", firm=True, stores=["/srv/shop/db"]
 def test_a_store_is_proposed_for_a_volume(monkeypatch, capsys):
     cluster = Serving(monkeypatch, line="")
     cluster.places = [STORE]
-    assert crm("protect shop") == 0 and not cluster.steps
-    assert "Proposed command: crm protect shop.service --data /srv/shop" in said(capsys)
-    assert crm("--force protect shop --as-proposed") == 0 and cluster.folders == ("/srv/shop",)
+    assert crm("protect shop") == 1 and not cluster.steps
+    assert "The command is: crm protect shop.service --data /srv/shop" in said(capsys)
+    assert crm("--force protect shop") == 0 and cluster.folders == ("/srv/shop",)
     cluster.places = [Place(MORE, "it writes there", firm=True)]
     assert crm("--force protect shop --as-proposed") == 0 and cluster.folders == ("/srv/shop", MORE)
 
@@ -273,23 +273,23 @@ def test_state_without_a_known_store_gets_a_volume_too(monkeypatch, capsys):
     cluster = Serving(monkeypatch, line="")
     cluster.places = [replace(STORE, stores=())]
     assert crm("--preview protect shop") == 0
-    assert "Proposed command: crm protect shop.service --data /srv/shop" in said(capsys)
+    assert "The command is: crm protect shop.service --data /srv/shop" in said(capsys)
 
 
 def test_the_user_who_has_chosen_the_mirror_keeps_it(monkeypatch):
     cluster, wish = Serving(monkeypatch, line=""), ProtectRequest.of(["shop"], folders=FolderRequest.of([MORE]))
     cluster.places = [replace(STORE, stores=())]
-    monkeypatch.setattr(proposal.adopt, "plan", lambda _, __, wish, data: Work("shop", f"{wish.line} {data.words}"))
-    line = proposal.plan(cluster, Configuration(cluster.cib), wish, accepted=True).line
+    monkeypatch.setattr(following.adopt, "plan", lambda _, __, wish, data: Work("shop", f"{wish.line} {data.words}"))
+    line = following.plan(cluster, Configuration(cluster.cib), wish).line
     assert "--folder /srv/shop" in line and "--data" not in line
 
 
-def test_without_drbd_the_mirror_is_proposed_with_the_reason(monkeypatch, capsys):
+def test_nodes_with_drbd_do_not_fall_back_to_the_mirror(monkeypatch, capsys):
     cluster = Serving(monkeypatch, line="")
-    cluster.places, cluster.nodes["n1"].host = [STORE], {"problems": ["it is a container"]}
-    assert crm("protect shop") == 0
+    cluster.places, cluster.nodes["n1"].host = [replace(STORE, stores=())], {"hostname": "other"}
+    assert crm("--force protect shop") == 1 and not cluster.steps
     text = said(capsys)
-    assert "--folder /srv/shop --source n2" in text and "no flushed write, but n1: it is a container" in text
+    assert "hostnamectl" in text and "--folder /srv/shop" in text and "--leave /srv/shop" in text
 
 
 def test_an_order_takes_only_sizes():
@@ -321,7 +321,7 @@ def test_forgotten_state_of_a_service_with_a_volume_is_not_sent_to_the_mirror(mo
     row = {"kind": "unit", "subject": "shop.service", "written": [MORE], "age_s": 1, "limit_s": 9, "checked": True}
     about = {"conditions": {"n2": [{**row, "obstacles": [], "answered": []}]}}
     (found,) = Results(state_in(Serving(monkeypatch).cib), StatusAnswer.decode(about)).found()
-    assert found.obstacle.command == "crm protect shop --as-proposed"
+    assert found.obstacle.command == "crm protect shop"
 
 
 def test_the_spare_guards_a_further_folder_too(monkeypatch):

@@ -13,6 +13,7 @@ from agents.common.ipc.errors import ApiError
 from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import protecting
+from crm.health.finding import Identity
 from crm.workflows.protect import release
 from crm.workflows.protect.folders import adopt
 from crm.workflows.protect.folders.request import FolderRequest
@@ -59,12 +60,13 @@ def test_the_consoles_form_makes_the_same_command() -> None:
 
 
 @pytest.mark.parametrize("text", ["", "primitive shop ocf:heartbeat:Dummy"])
-def test_a_store_is_a_warning_that_stops_no_script(text: str) -> None:
+def test_a_store_is_a_risk_with_the_id_of_its_finding(text: str) -> None:
     nodes = WithFiles(text)
     nodes.more = {"stores": ["/srv/shop/a"]}
-    work = nodes.protect(folders=SHOP)
-    assert "/srv/shop/a is a store" in work.warnings[-1] and "needs --data" in work.doubt and not work.questions
-    assert not WithFiles(text).protect(folders=SHOP).doubt
+    _, risk = nodes.protect(folders=SHOP).risks
+    assert "/srv/shop/a is a store" in risk.text
+    assert risk.findings == (Identity("store-in-mirror", "shop-folders", item="/srv/shop/a").id,)
+    assert [each.code for each in WithFiles(text).protect(folders=SHOP).risks] == ["fencing-disabled"]
 
 
 @pytest.mark.parametrize("lacks_volume", [False, True])

@@ -9,7 +9,7 @@ import pytest
 from agents.checks.service_probe import public_checks
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.services.units.facts import Address, Machine, Unit
+from agents.services.units.facts import Address, Belongings, Machine, Unit
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs.documents import DocumentTarget
@@ -55,6 +55,8 @@ class Nodes:
             raise ApiError(errors.INVALID, "refused")
         if method == "application.prepare":
             return self.changes.append(f"{params['step']} {node}")
+        if method == "application.discover":
+            return {unit: asdict(Belongings(installed=True)) for unit in params["units"].split()}
         if method != "application.inspect":
             return DocumentTarget(self.edit.base).call(method, **params)
         if params["step"] == "ask":

@@ -1,78 +1,229 @@
-"""What `crm protect` proposes, and who accepts it."""
+"""What `crm protect` finds, and how that follows, is left out, or is refused."""
 
-import sys
 from dataclasses import asdict, replace
-from types import SimpleNamespace
 
 import pytest
-from test_protect_plans import IP, Nodes
+from test_protect_folder_plans import WithFiles
+from test_protect_plans import IP
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.version import VERSION
 from agents.services.units.facts import Belongings, CronFiles, Place
+from agents.storage.drbd.facts import Host
 from crm.admin.editing.configuration import Configuration
+from crm.cib.records import acceptances
 from crm.console.drafts import Draft, examine
 from crm.console.forms.entries import Entries, form_for
 from crm.console.html import Html
 from crm.console.pages.action import DISTURBING, WORDS, place
-from crm.shell.run_workflow import Dialog
-from crm.workflows.driver.plan import Offer, Work
-from crm.workflows.protect import neighbours, proposal, release
+from crm.health.finding import Identity
+from crm.policy import inject
+from crm.workflows.protect import following, neighbours, proposal, release
 from crm.workflows.protect.folders.request import FolderRequest
-from crm.workflows.protect.request import ProtectRequest
+from crm.workflows.protect.request import LeaveRequest, ProtectRequest
 from crm.workflows.wizards.recipes import WizardError
 
+FENCED = "property stonith-enabled=true\nprimitive power stonith:fence_vigil_lab params pcmk_host_list='n1 n2'"
+STATE = Place("/srv/shop", "it is declared", firm=True, written=True)
 
-class Discovering(Nodes):
+
+class Discovering(WithFiles):
     def __init__(self, **companions):
-        super().__init__()
-        self.companions, self.lacking, self.is_old = companions, (), False
+        super().__init__(FENCED)
+        self.companions, self.lacking, self.places = companions, (), {}
 
     def call(self, method, /, **params):
         if method == "status":
             return {"node": "n1", "releases": {"n1": VERSION, "n2": VERSION}}
+        if method == "volume.inspect":
+            return asdict(Host(params["node"], problems=["it has no DRBD"]))
         if method != "application.discover":
             return super().call(method, **params)
-        if self.is_old:
-            raise ApiError(errors.UNKNOWN_METHOD, method)
         return {unit: asdict(self.of(unit, params["node"])) for unit in params["units"].split()}
 
     def of(self, unit, node):
         companions = self.companions.get(unit.partition(".")[0], ())
-        return Belongings(companions=companions, installed=(node, unit) not in self.lacking, running=node == "n2")
+        installed, places = (node, unit) not in self.lacking, self.places.get(node, ())
+        return Belongings(places, companions=companions, installed=installed, running=node == "n2")
 
-    def propose(self, unit="shop", *, accepted=False, **options):
+    def propose(self, unit="shop", *, leave=(), no_leave=(), **options):
         self.edit = Configuration(self.edit.root)
-        return proposal.plan(self, self.edit, ProtectRequest.of([unit], IP, **options), accepted=accepted)
+        wish = ProtectRequest.of([unit], IP, **options)
+        return following.plan(self, self.edit, wish, leave=LeaveRequest.of(leave, no_leave))
+
+    def switch_off(self, node):
+        inject.node_down(self.edit.root, node)
 
 
-def test_a_call_sets_up_what_it_names_until_the_proposal_is_accepted():
+def with_state(**more):
+    nodes = Discovering()
+    nodes.places = {"n2": [STATE], **more}
+    return nodes
+
+
+def test_companions_and_their_timers_join_the_service():
     nodes = Discovering(shop=["worker.service", "mariadb.service", "here.timer"], worker=["shop.service", "w.timer"])
     nodes.lacking = [("n1", "here.timer")]
-    assert nodes.propose().offer.line == f"crm protect shop.service worker.service w.timer --ip {IP}"
-    assert "worker" not in nodes.edit.text()
-    assert nodes.propose(accepted=True).offer is None
+    assert nodes.propose().line == f"crm protect shop.service worker.service w.timer --ip {IP}"
     assert "group shop shop-ip shop.service worker.service w.timer" in nodes.edit.text()
-    assert nodes.propose().offer is None and not nodes.edit.changed
+    nodes.propose()
+    assert not nodes.edit.changed
+    (told,) = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP)).left
+    assert "here.timer stays on n2" in told
 
 
-def test_an_older_node_only_prevents_the_proposal():
+def test_found_data_follow_without_a_question():
+    work = with_state().propose()
+    assert work.line.endswith("--folder /srv/shop") and not (work.questions or work.risks)
+    assert "--data would lose no flushed write, but n1: it has no DRBD" in " ".join(work.facts)
+
+
+@pytest.mark.parametrize("name", ["/srv/shop", "/srv//", "worker"])
+def test_what_is_left_out_stays_so_until_that_is_withdrawn(name):
+    nodes = with_state()
+    nodes.companions = {"shop": ["worker.service"]}
+    absent = "worker.service" if name == "worker" else "/srv/shop"
+    assert absent not in nodes.propose(leave=[name]).line.partition("--leave")[0]
+    assert absent not in nodes.propose().line and not nodes.edit.changed
+    assert absent in nodes.propose(no_leave=[name]).line and "left-out" not in nodes.edit.text()
+
+
+def test_a_folder_that_is_no_longer_copied_does_not_return_until_it_is_named():
+    nodes = with_state()
+    nodes.propose()
+    nodes.propose(folders=FolderRequest(removed=("/srv/shop",)))
+    nodes.propose()
+    assert "Folders" not in nodes.edit.text()
+    nodes.propose(folders=FolderRequest(("/srv/shop",)))
+    assert "Folders" in nodes.edit.text() and "left-out" not in nodes.edit.text()
+
+
+def test_a_place_whose_finding_is_accepted_is_not_added():
     nodes = Discovering()
-    nodes.is_old = True
-    with pytest.raises(WizardError, match="earlier version"):
-        nodes.propose(accepted=True)
-    assert nodes.propose().offer is None and "shop.service" in nodes.edit.text()
+    nodes.propose()
+    nodes.places = {"n2": [STATE]}
+    finding = Identity("state-left-behind", "shop.service", "", "state-stays", STATE.path)
+    acceptances.put(nodes.edit.root, finding.id, acceptances.FOREVER, 0)
+    assert "--folder" not in nodes.propose().line
 
 
-def test_the_plan_itself_says_that_the_discovery_has_failed():
+@pytest.mark.parametrize(
+    ("options", "expected"),
+    [
+        ({"leave": ["srv/shop"]}, "expected the whole path"),
+        ({"leave": ["/"]}, "expected the whole path"),
+        ({"leave": ["shop"]}, "belongs to the service"),
+        ({"leave": ["/srv/shop/cache"]}, "--exclude /srv/shop/cache"),
+        ({"leave": ["/a"], "no_leave": ["/a"]}, "both name /a"),
+        ({"no_leave": ["/a"]}, "/a is not left out"),
+    ],
+)
+def test_a_name_that_cannot_be_left_out_is_refused(options, expected):
+    with pytest.raises(WizardError, match=expected):
+        with_state().propose(**options)
+
+
+def lack_rsync(nodes):
+    nodes.more = {"problems": ["the program rsync is not installed"]}
+
+
+def have_data_only_on_the_spare(nodes):
+    nodes.places = {"n1": [STATE], "n2": [replace(STATE, written=False)]}
+
+
+def run_twice_with_other_files(nodes):
+    nodes.of = lambda *_: Belongings([STATE], installed=True, running=True)
+    nodes.files["n1"] = {"/srv/shop/b": "2"}
+
+
+def fail_over_without_the_data(nodes):
+    nodes.places = {}
+    nodes.propose()
+    nodes.places = {"n1": [STATE], "n2": [STATE]}
+
+
+@pytest.mark.parametrize(
+    ("prepare", "safe"),
+    [
+        (lack_rsync, "repeat"),
+        (lambda nodes: nodes.switch_off("n1"), "start n1"),
+        (have_data_only_on_the_spare, "--source NODE"),
+        (run_twice_with_other_files, "--source NODE"),
+        (fail_over_without_the_data, "--source NODE"),
+    ],
+)
+def test_data_that_cannot_follow_are_refused_until_they_are_left_out(prepare, safe):
+    prepare(nodes := with_state())
+    with pytest.raises(WizardError, match="/srv/shop cannot follow") as refused:
+        nodes.propose()
+    first, second = refused.value.problems[-2:]
+    assert safe in first and second.endswith(f"crm protect shop.service --ip {IP} --leave /srv/shop")
+    assert "--folder" not in nodes.propose(leave=["/srv/shop"]).line
+
+
+def test_other_files_of_the_spare_are_set_aside_only_after_a_question():
+    nodes = with_state(n1=[STATE])
+    nodes.files["n1"] = {"/srv/shop/b": "2"}
+    work = nodes.propose()
+    assert "set theirs aside" in work.questions[0] and any("/srv/shop/b" in each for each in work.steps)
+
+
+def test_the_choice_of_a_source_adds_nothing():
+    nodes = with_state()
+    nodes.propose()
+    nodes.places["n2"] = [replace(STATE, path="/srv/later")]
+    wish = ProtectRequest.of(["shop"], folders=FolderRequest(source="n2"))
+    assert "later" not in following.plan(nodes, Configuration(nodes.edit.root), wish).line
+
+
+def test_a_search_that_fails_is_a_risk():
     def late(*_):
         raise ApiError(errors.FAILED, "the step discover did not end")
 
     nodes = Discovering()
     nodes.of = late
-    (warning,) = (each for each in nodes.propose().warnings if "could not look for state" in each)
-    assert warning.endswith("n1: the step discover did not end")
+    (risk,) = nodes.propose().risks
+    assert risk.code == "state-left-behind" and "n1: the step discover did not end" in risk.text
+
+
+def test_a_node_that_is_off_may_have_the_data_of_a_unit_that_runs_nowhere():
+    nodes = Discovering()
+    nodes.switch_off("n2")
+    (risk,) = nodes.propose().risks
+    assert "n2 is offline" in risk.text
+
+
+def test_data_without_fencing_are_a_risk_also_if_they_come_later():
+    nodes = Discovering()
+    nodes.configure("property stonith-enabled=false")
+    assert not nodes.propose().risks
+    nodes.places = {"n2": [STATE]}
+    (risk,) = nodes.propose().risks
+    assert (risk.code, risk.safe) == ("fencing-disabled", "crm fencing setup")
+
+
+def test_a_found_store_is_a_risk_whose_safe_command_keeps_the_address():
+    nodes = with_state()
+    nodes.more = {"stores": ["/srv/shop/a"]}
+    (risk,) = nodes.propose().risks
+    assert (risk.code, risk.safe) == ("store-in-mirror", f"crm protect shop.service --data /srv/shop --ip {IP}")
+
+
+@pytest.mark.parametrize(
+    ("unit", "wizard"), [("mariadb", "mariadb"), ("postgresql@15-main", "postgresql"), ("redis-server", "redis")]
+)
+def test_the_unit_of_a_database_is_refused_with_its_wizard(unit, wizard):
+    with pytest.raises(WizardError, match=f"crm script run {wizard} ip={IP}"):
+        with_state().propose(unit)
+
+
+def test_the_places_of_a_database_are_only_for_a_volume():
+    nodes, wish = with_state(), ProtectRequest.of(["mariadb"], IP)
+    assert not proposal.propose(nodes, nodes.edit.root, wish).places
+    assert proposal.propose(nodes, nodes.edit.root, wish, ["/srv/other"]).places == (STATE,)
+    with pytest.raises(WizardError, match="crm script run mariadb"):
+        following.plan(nodes, nodes.edit, ProtectRequest.of(["shop", "mariadb"], IP))
 
 
 def test_a_test_stays_text_and_can_be_removed():
@@ -100,7 +251,7 @@ def proposed(active, spare=(), typed=(), unit="shop.service", **more):
 )
 def test_state_is_proposed_and_deployed_code_is_not(place, spare, is_proposed):
     found = proposed([Place("/srv/a", "", **place)], [Place("/srv/a", "", digest=spare)])
-    assert found.wish.folders.words == ["--folder", "/srv/a", "--source", "n1"] * is_proposed
+    assert found.wish.folders.words == ["--folder", "/srv/a"] * is_proposed
 
 
 def test_proposed_folders_never_contain_each_other():
@@ -108,29 +259,12 @@ def test_proposed_folders_never_contain_each_other():
     assert proposed(places, typed=["/srv/a/x", "/opt/c"]).wish.folders.added == ("/opt/c", "/srv/a", "/srv/a-2")
 
 
-def test_the_files_of_a_database_are_left_to_its_wizard():
-    assert not proposed([Place("/var/lib/mysql", "", firm=True)], unit="mariadb.service").gaps
-
-
 def test_cron_jobs_and_names_of_hosts_are_left_to_the_user():
     host, job = proposed([], with_host_name=["/var/lib/q/q@n1"], cron_jobs=["/etc/cron.d/shop"]).left
     assert "/var/lib/q/q@n1" in host and "/etc/cron.d/shop" in job and "is-active shop.service &&" in job
 
 
-@pytest.mark.parametrize(
-    ("terminal", "force", "answer", "is_taken"),
-    [(True, False, "yes", True), (True, False, "", False), (True, True, "y", False), (False, False, "y", False)],
-)
-def test_only_the_yes_of_a_person_takes_an_offer(monkeypatch, terminal, force, answer, is_taken):
-    for stream in (sys.stdin, sys.stdout):
-        monkeypatch.setattr(stream, "isatty", lambda: terminal)
-    said = []
-    shell = SimpleNamespace(warn=said.append, ask=lambda _: answer, force=force, preview=False)
-    taken = Dialog(shell).propose(Work("shop", "", offer=Offer("crm protect shop worker", print)))
-    assert (taken is print, said) == (is_taken, ["Proposed command:  crm protect shop worker"])
-
-
-def test_the_console_shows_the_proposal_as_text_and_its_field_accepts_it():
+def test_the_console_shows_the_proposal_as_text_and_its_field_leaves_something_out():
     nodes = Discovering(shop=["worker.service"])
     cib = nodes.edit.root
 
@@ -142,8 +276,8 @@ def test_the_console_shows_the_proposal_as_text_and_its_field_accepts_it():
         return found.work.line, Html().parts("draft.parts.html").findings(found, WORDS, place, DISTURBING)
 
     line, text = page()
-    assert "worker" not in line and "<code>crm protect shop.service worker.service" in text and "&lt;" in text
-    assert "worker" in page(proposal="yes")[0]
+    assert "worker" in line and "crm protect shop.service worker.service" in text and "&lt;" in text
+    assert "worker" not in page(leave="worker")[0].partition("--leave")[0]
 
 
 @pytest.mark.parametrize(
@@ -155,19 +289,10 @@ def test_a_place_that_the_application_has_chosen_replaces_no_files_of_others_on_
     answers = {"n1": Belongings(writers=writers), "n2": Belongings([chosen], running=True)}
     nodes.of = lambda _, node: answers[node]
     found = proposal.propose(nodes, nodes.edit.root, ProtectRequest.of(["shop"], IP))
-    assert found.wish.folders.added == ("/srv/a",) * is_proposed
-    assert any("/srv/a is left out" in each and "n1" in each for each in found.facts) is not is_proposed
-
-
-def test_a_node_that_is_off_confirms_no_place_that_the_application_has_chosen():
-    nodes, chosen = Discovering(), Place("/srv/a", "a link leads there", firm=True, chosen_by=["shop"])
-    nodes.of = lambda *_: Belongings([chosen, Place("/srv/b", "it is declared", firm=True)], running=True, writers={})
-    cib = nodes.edit.root
-    for each in cib.iterfind("status/node_state[@uname='n1']"):
-        each.getparent().remove(each)
-    found = proposal.propose(nodes, cib, ProtectRequest.of(["shop"], IP))
-    assert found.wish.folders.added == ("/srv/b",)
-    assert any("/srv/a is left out" in each and "not confirmed by n1" in each for each in found.facts)
+    assert found.unconfirmed == ("/srv/a",) * (not is_proposed)
+    if not is_proposed:
+        with pytest.raises(WizardError, match="/srv/a cannot follow"):
+            nodes.propose()
 
 
 def answering(**answers):
@@ -236,36 +361,37 @@ class WithCron(Discovering):
 
 def test_cron_jobs_become_the_last_unit_of_the_service_and_leave_with_it():
     nodes = WithCron()
-    assert nodes.propose().offer.line == f"crm protect shop.service --ip {IP} --cron {JOBS}"
-    work = nodes.propose(accepted=True)
+    work = nodes.propose()
+    assert work.line == f"crm protect shop.service --ip {IP} --cron {JOBS}"
     assert "group shop shop-ip shop.service cron-of-shop.service" in nodes.edit.text()
     assert [each.text for each in work.actions][-2:] == [f"Take {JOBS} over from cron on n{each}." for each in (1, 2)]
     nodes.moved = "cron-of-shop.service"
-    assert nodes.propose().offer is None and not nodes.edit.changed
+    assert "--cron" not in nodes.propose().line and not nodes.edit.changed
     nodes.units["n2"] = replace(nodes.units["n2"], running=False)
     release.plan(nodes, edit := Configuration(nodes.edit.root), "shop.service")
-    assert "primitive" not in edit.text()
+    assert "shop" not in edit.text()
 
 
 def test_jobs_that_an_interrupted_command_has_moved_are_proposed_again():
     nodes = WithCron()
     nodes.moved = "cron-of-shop.service"
-    assert f"--cron {JOBS}" in nodes.propose().offer.line
+    assert f"--cron {JOBS}" in nodes.propose().line
 
 
 @pytest.mark.parametrize("spare", [{"has_cron": False}, {"cron_files": {}, "cron_jobs": [JOBS]}])
 def test_jobs_stay_if_a_node_has_no_cron_or_has_jobs_of_others_in_the_file(spare):
-    assert WithCron(**spare).propose().offer is None
+    assert "--cron" not in WithCron(**spare).propose().line
+
+
+def test_jobs_cannot_follow_while_a_node_is_off():
+    nodes = WithCron()
+    nodes.switch_off("n1")
+    with pytest.raises(WizardError, match=f"{JOBS} cannot follow"):
+        nodes.propose()
+    assert "--cron" not in nodes.propose(leave=[JOBS]).line
 
 
 @pytest.mark.parametrize("file", ["/etc/crontab", "/etc/cron.d/../shadow", "/etc/cron.d/a\n", "shop", "/etc/cron.d/.a"])
 def test_only_files_of_cron_can_be_named(file):
     with pytest.raises(WizardError, match="nothing was changed"):
         ProtectRequest.of(["shop"], cron=[file])
-
-
-def test_a_preview_says_whose_plan_it_shows():
-    said = []
-    shell = SimpleNamespace(warn=said.append, force=False, preview=True)
-    assert Dialog(shell).propose(Work("shop", "", offer=Offer("crm protect shop worker", print))) is None
-    assert "that of your command" in said[-1] and "--as-proposed" in said[-1]

@@ -1,0 +1,269 @@
+"""Plans `crm protect` for units, with all that the proposal has found.
+
+Theory of operation. What was found follows the service, unless a person has named it with `--leave`. If it cannot
+follow, the command refuses. If Vigil could not look, that is a risk which a person has to accept by its name.
+
+Folders go onto a volume, so that nothing depends on recognising a database. They are mirrored only if the nodes cannot
+have a volume, or if the user has chosen the mirror for the service and no new folder has a store.
+"""
+
+from collections.abc import Callable, Iterator, Sequence
+from copy import deepcopy
+from dataclasses import replace
+from functools import partial
+from typing import Final
+
+from lxml.etree import _Element
+
+from agents.checks.check import Topic
+from agents.common.foreign_text import command_line
+from agents.common.ipc.errors import ApiError
+from agents.common.secrecy import covered
+from agents.storage.drbd.facts import Order
+from agents.storage.mirror.scope import is_within
+from crm.admin.commands.risks import Risk, RiskCode
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs import version_gate
+from crm.admin.verbs.replicas import catching_up
+from crm.admin.verbs.resources import state_in
+from crm.admin.verbs.target import Target, read
+from crm.api.status_answer import StatusAnswer
+from crm.cib.left_out import LEFT_OUT
+from crm.config import releases
+from crm.policy.reasons.words import listed
+from crm.workflows.driver.plan import Report, Run, Work
+from crm.workflows.protect import databases, leaving
+from crm.workflows.protect.data import adopt
+from crm.workflows.protect.data import nodes as disks
+from crm.workflows.protect.data.request import DataRequest
+from crm.workflows.protect.data.resources import of_service
+from crm.workflows.protect.folders.adopt import DifferentFilesError
+from crm.workflows.protect.folders.request import FolderRequest
+from crm.workflows.protect.folders.resources import mirror_of
+from crm.workflows.protect.proposal import MAX_NAMED, Proposal, propose
+from crm.workflows.protect.request import LeaveRequest, ProtectRequest
+from crm.workflows.protect.service import Service, services
+from crm.workflows.protect.work import refusal
+from crm.workflows.wizards.recipes import WizardError
+
+_NO_DATA: Final = DataRequest()
+_NOTHING: Final = LeaveRequest()
+FIRST_CHECK_S: Final = 10
+
+
+def plan(
+    target: Target,
+    configuration: Configuration,
+    wish: ProtectRequest,
+    data: DataRequest = _NO_DATA,
+    leave: LeaveRequest = _NOTHING,
+) -> Work:
+    """Check all nodes, and write the service into `configuration`. Raise WizardError."""
+    cib = configuration.base
+    own = [each for each in services(cib) if wish.is_about(each)]
+    if _only_chooses_source(cib, own, wish) and not (data.words or leave.words):
+        return adopt.plan(target, configuration, wish, data)
+    before = leaving.stored(cib, own)
+    left = _left(cib, own, wish, data, leave, before)
+    line = partial(_line, wish, data, leave)
+    if wish == ProtectRequest(wish.units[:1]):  # It may name the service, and none of its units.
+        named = (each for each in own if each.units and wish.units[0] not in each.units)
+        wish = next((ProtectRequest(tuple(each.units)) for each in named), wish)
+    try:
+        proposal = propose(target, cib, wish, data.folders, (*left, *wish.folders.removed))
+    except ApiError as error:
+        proposal = Proposal(wish, unknown=(error.message,))
+    if problems := list(leaving.mistakes(leave, before, (), [each.path for each in proposal.places])):
+        raise WizardError("nothing was changed", problems)
+    if proposal.unconfirmed:
+        paths = proposal.unconfirmed
+        causes = [f"{each} belongs to another user on another node, whose files it would replace" for each in paths]
+        safe = line(*(word for each in paths for word in ("--folder", each)))
+        raise _cannot_follow(paths, causes, f"if it is the application's, name it:  {safe}", line)
+    work = _carry(target, configuration, own, wish, data, proposal, line)
+    problems = list(databases.without_volume(cib, configuration.root, wish.ip))
+    if problems and not databases.has_file_system(cib, own, data.folders):
+        raise refusal(work.name, problems)
+    if dropped := _dropped(target, own, wish, data):
+        left = list(dict.fromkeys((*left, *dropped)))
+    work = leaving.added_to(work, configuration, before, left)
+    facts = [*proposal.facts, *work.facts, *([f"Left out by name: {', '.join(left)}."] if left else [])]
+    whole = f"{work.line} {command_line(replace(leave, removed=()).words)}".rstrip()
+    facts += [f"The command is:  {covered(whole)}"] if proposal.gaps else []
+    risks = [_with_options(each, wish) for each in work.risks]
+    if proposal.unknown:
+        text = f"Vigil could not look for all data of {work.name}, so some may not follow it: "
+        safe = f"correct that, and repeat:  {line()}"
+        risks.append(Risk(RiskCode.STATE_LEFT_BEHIND, work.name, f"{text}{'; '.join(proposal.unknown)}.", safe))
+    return _reporting(replace(work, line=whole, facts=tuple(facts), risks=tuple(risks)), proposal.left)
+
+
+def _only_chooses_source(cib: _Element, own: Sequence[Service], wish: ProtectRequest) -> bool:
+    """Tell the command that ends an outage by naming the source of a mirror. No proposal may be in its way."""
+    is_alone = wish == ProtectRequest(wish.units, folders=FolderRequest(source=wish.folders.source))
+    return is_alone and bool(wish.folders.source) and mirror_of(cib, *(each.name for each in own)) is not None
+
+
+def _left(
+    cib: _Element,
+    own: Sequence[Service],
+    wish: ProtectRequest,
+    data: DataRequest,
+    leave: LeaveRequest,
+    before: Sequence[str],
+) -> list[str]:
+    """Return what is left out from now on. To name something for the service takes it in again. Raise WizardError."""
+    named = [*wish.folders.added, *data.folders, *wish.cron]
+    units = [*wish.units, *(unit for each in own for unit in each.units)]
+    mirror, volumes = mirror_of(cib, *(each.name for each in own)), (of_service(cib, each.name) for each in own)
+    present = [path for each in volumes if each for path in each.folders]
+    present += mirror.listed("paths") if mirror else ()
+    places = [*named, *(each for each in present if each not in wish.folders.removed)]
+    if problems := list(leaving.mistakes(leave, before, units, places)):
+        raise WizardError("nothing was changed", problems)
+    kept = (each for each in before if each not in (*leave.removed, *units) and not _is_in(each, named))
+    return list(dict.fromkeys((*kept, *leave.added)))
+
+
+def _dropped(target: Target, own: Sequence[Service], wish: ProtectRequest, data: DataRequest) -> list[str]:
+    """Return the places of `--no-folder`, which the next command must not add again."""
+    paths = [each for each in wish.folders.removed if not _is_in(each, (*data.folders, *wish.folders.added))]
+    if not (paths and any(each.units for each in own)):
+        return []
+    gate = version_gate.ask(target)  # The option also has to work during an upgrade.
+    return [] if any(gate.lacks(releases.member("meta", LEFT_OUT), gate.nodes)) else paths
+
+
+def _carry(
+    target: Target,
+    configuration: Configuration,
+    own: Sequence[Service],
+    typed: ProtectRequest,
+    data: DataRequest,
+    proposal: Proposal,
+    line: Callable[..., str],
+) -> Work:
+    """Plan the proposal. If only its additions fail, the refusal says how to leave them out."""
+    cib, pristine = configuration.base, deepcopy(configuration.root)
+    paths = [each.path for each in proposal.places]
+    choose = f"name the node whose files count; the others keep theirs aside:  {line('--source', 'NODE')}"
+    if paths and proposal.absent:
+        causes = [f"{node} is offline, and may have other files there" for node in proposal.absent]
+        raise _cannot_follow(paths, causes, f"start {listed(proposal.absent)}, and repeat:  {line()}", line)
+    if proposal.disputed and not (typed.folders.source or data.source):
+        causes = [f"{path} has data on {node}, which does not run the service" for path, node in proposal.disputed]
+        raise _cannot_follow(list(dict(proposal.disputed)), causes, choose, line)
+    try:
+        return _on_volume_or_mirror(target, configuration, own, typed, data, proposal)
+    except WizardError as error:
+        if not proposal.gaps or not _is_possible(target, Configuration(cib, pristine), typed, data):
+            raise
+        causes = error.problems or (error.title,)
+        named = [each for each in proposal.gaps if any(each in cause for cause in causes)]
+        safe = choose if isinstance(error, DifferentFilesError) else f"correct that, and repeat:  {line()}"
+        raise _cannot_follow(named or paths or proposal.gaps, causes, safe, line) from None
+
+
+def _is_possible(target: Target, configuration: Configuration, wish: ProtectRequest, data: DataRequest) -> bool:
+    try:
+        adopt.plan(target, configuration, replace(wish, folders=_without_idle_source(wish.folders)), data)
+    except ApiError:
+        return False
+    return True
+
+
+def _without_idle_source(folders: FolderRequest) -> FolderRequest:
+    return folders if folders.added else replace(folders, source="")
+
+
+def _on_volume_or_mirror(
+    target: Target,
+    configuration: Configuration,
+    own: Sequence[Service],
+    typed: ProtectRequest,
+    given: DataRequest,
+    proposal: Proposal,
+) -> Work:
+    cib, wish = configuration.base, proposal.wish
+    folders = [each.path for each in proposal.places if not each.is_file]
+    has_volume = bool(given.folders) or any(of_service(cib, each.name) for each in own)
+    has_mirror = (
+        replace(typed.folders, source="", removed=()).words or mirror_of(cib, *(each.name for each in own)) is not None
+    )
+    if not folders or (has_mirror and not (has_volume or proposal.names_store)):
+        return adopt.plan(target, configuration, wish, given)
+    if not has_volume and (lacks := list(_without_drbd(target, cib, proposal.hosts))):
+        work = adopt.plan(target, configuration, replace(wish, folders=replace(wish.folders, lacks_volume=True)), given)
+        return replace(work, facts=(f"--data would lose no flushed write, but {'; '.join(lacks[:2])}",))
+    mirrored = tuple(each for each in wish.folders.added if each not in folders)
+    outer = [each for each in given.folders if not _is_in(each, folders)]
+    try:
+        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
+        files = _without_idle_source(replace(wish.folders, added=mirrored))
+        return adopt.plan(target, configuration, replace(wish, folders=files), data)
+    except WizardError as error:
+        other = command_line(word for each in folders for word in ("--folder", each))
+        mirror = f"a mirror needs no volume, but a crash loses its newest files; for that, add:  {other}"
+        raise WizardError(error.title, (*error.problems, *([] if proposal.names_store else [mirror]))) from None
+
+
+def _without_drbd(target: Target, cib: _Element, hosts: Sequence[str]) -> Iterator[str]:
+    """Yield why these nodes cannot have any volume."""
+    if len(hosts) != 2:
+        yield "a volume has two nodes; expected --node NODE --node NODE"
+    elif not state_in(cib).options.fencing_enabled:
+        yield "fencing is off"
+    else:
+        yield from (f"{node}: {each}" for node in hosts for each in disks.inspect(target, node, Order("any")).problems)
+
+
+def _cannot_follow(names: Sequence[str], causes: Sequence[str], safe: str, line: Callable[..., str]) -> WizardError:
+    without = line(*(word for each in names for word in ("--leave", each)))
+    return WizardError(
+        f"{listed(names, MAX_NAMED)} cannot follow the service; nothing was changed",
+        (*causes, f"The safe way:  {safe}", f"If the service does not need that after a failover:  {without}"),
+    )
+
+
+def _line(wish: ProtectRequest, data: DataRequest, leave: LeaveRequest, *more: str) -> str:
+    """Return the typed command with further words, and without secrets."""
+    return covered(f"{wish.line} {command_line((*data.words, *leave.words, *more))}".rstrip())
+
+
+def _with_options(risk: Risk, wish: ProtectRequest) -> Risk:
+    """Keep the address and the checks in the command that a store needs instead."""
+    if risk.code is not RiskCode.STORE_IN_MIRROR or not risk.safe.startswith("crm protect"):
+        return risk
+    options = command_line(replace(wish, folders=FolderRequest()).words)
+    return replace(risk, safe=covered(f"{risk.safe} {options}".rstrip()))
+
+
+def _reporting(work: Work, left: Sequence[str]) -> Work:
+    if (prove := work.proof) is None:
+        return work
+
+    def proof(run: Run) -> Report:
+        found = prove(run)
+        catching_up.wait(partial(_unchecked, run.target, work.name), FIRST_CHECK_S)
+        return replace(found, remaining=tuple(dict.fromkeys((*left, *found.remaining))))
+
+    return replace(work, proof=proof)
+
+
+def _is_in(path: str, places: Sequence[str]) -> bool:
+    return any(is_within(path, each) for each in places)
+
+
+def _unchecked(target: Target, name: str) -> str:
+    """Return a node that has not yet noted the settings. An edit before that would count as part of the set-up."""
+    units = {
+        each.get("id")
+        for service in services(read(target))
+        if service.name == name
+        for each in service.units.values()
+        if each.get("class") == "systemd"
+    }
+    for node, rows in StatusAnswer.ask(target).conditions.items():
+        if rows and not units <= {each["subject"] for each in rows if each["kind"] == Topic.UNIT and each["checked"]}:
+            return str(node)
+    return ""

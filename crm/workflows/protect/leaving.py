@@ -1,0 +1,74 @@
+"""Stores what a person has left out of a service, so that no later command adds it and the health accepts it."""
+
+import shlex
+from collections.abc import Iterator, Sequence
+from dataclasses import replace
+
+from lxml.etree import _Element
+
+from agents.checks.problem import Unmet, names_in
+from agents.common.foreign_text import command_line
+from agents.storage.mirror.scope import is_within
+from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.lifecycle import resource_in
+from crm.cib import claims, nvpairs
+from crm.cib.left_out import LEFT_OUT
+from crm.cib.nvpairs import META
+from crm.cib.records import acceptances
+from crm.cib.settings import Reader
+from crm.health.codes import Code
+from crm.health.finding import Identity
+from crm.workflows.driver.plan import Work
+from crm.workflows.protect.request import LeaveRequest
+from crm.workflows.protect.service import Service
+
+
+def stored(cib: _Element, own: Sequence[Service]) -> list[str]:
+    settings = Reader(cib)
+    return [name for each in own for name in claims.words(settings.meta(each.element, LEFT_OUT).text)]
+
+
+def is_accepted(cib: _Element, own: Sequence[Service], path: str, now_s: int) -> bool:
+    """Return whether a person has accepted the finding about a place, which also declares it dispensable."""
+    settings, accepted = Reader(cib), acceptances.read(cib, now_s)
+    return any(
+        Identity(Code.STATE_LEFT_BEHIND, unit.get("id", ""), "", Unmet.STATE_STAYS, path).id in accepted
+        or Unmet.STATE_STAYS in names_in(settings.meta(holder, "accepted-conditions").text)
+        for each in own
+        for unit in each.units.values()
+        for holder in (unit, each.element)
+    )
+
+
+def mistakes(wish: LeaveRequest, before: Sequence[str], units: Sequence[str], places: Sequence[str]) -> Iterator[str]:
+    """`before`: what is stored. `units` and `places` belong to the service, or are named for it."""
+    for name in wish.added:
+        if name in units:
+            yield f"{name} belongs to the service; to take it out:  {command_line(('crm', 'unprotect', name))}"
+        elif top := next((each for each in places if is_within(name, each)), ""):
+            advice = f"for a mirror, expected --exclude {name}" if top != name else f"see --no-folder {name}"
+            yield f"{top} follows the service, so {name} cannot be left out; {advice}"
+    for name in wish.removed:
+        if name not in before:
+            yield f"{name} is not left out" + (f"; expected one of {', '.join(before)}" if before else "")
+
+
+def added_to(work: Work, configuration: Configuration, before: Sequence[str], names: Sequence[str]) -> Work:
+    """Return a plan that also stores these names."""
+    if set(names) == set(before):
+        return work
+
+    def write(cib: _Element) -> None:
+        service = resource_in(cib, work.name)
+        if names:
+            nvpairs.put(cib, service, META, LEFT_OUT, shlex.join(names))
+        else:
+            nvpairs.take(nvpairs.pairs(service, META, LEFT_OUT))
+
+    def edit(cib: _Element) -> None:
+        if work.edit:
+            work.edit(cib)
+        write(cib)
+
+    write(configuration.root)
+    return replace(work, edit=edit)
