@@ -29,6 +29,8 @@ class Kind(StrEnum):
     """One of these two because the node shuts down, which nothing may hold up."""
     UNOBSERVED = "unobserved"
     """A service moves, and its node cannot tell what it has written. A guess refuses nothing."""
+    NO_SUCCESSOR = "no-successor"
+    """A primary ends while its standbys are behind, so none of them is promoted."""
     LONG_WRITE = "long-write"
     """A switchover ends a write that has been open for long, and its work is rolled back."""
     QUORUM = "quorum"
@@ -149,6 +151,7 @@ TABLE: Final[Mapping[Kind, tuple[Stance, ...]]] = {
     Kind.LEFT_BEHIND:     (_N,   _N,   _N,   _N,   _N,    _N),
     Kind.LEFT_AT_SHUTDOWN: (_W,  _W,   _,    _,    _W,    _W),
     Kind.UNOBSERVED:      (_A,   _W,   _A,   _,    _A,    _W),
+    Kind.NO_SUCCESSOR:    (_A,   _R,   _A,   _R,   _A,    _R),
     Kind.LONG_WRITE:      (_A,   _R,   _A,   _,    _A,    _R),
     Kind.QUORUM:          (_A,   _R,   _A,   _,    _W,    _R),
     Kind.STRANDED:        (_A,   _R,   _A,   _,    _W,    _R),

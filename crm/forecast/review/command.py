@@ -125,6 +125,7 @@ class Review:
             *(self._of_data if self.data_loss in kinds else ()),
             *(self._of_unlogged if kinds & {Kind.UNLOGGED, Kind.LEFT_AT_SHUTDOWN} else ()),
             *(self._of_written_data if kinds & _OF_WRITES else ()),
+            *(self._of_successor if Kind.NO_SUCCESSOR in kinds else ()),
             *(self._of_last_standby if kinds & {Kind.STRANDED, Kind.OTHERS_DOWN} else ()),
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
         ]
@@ -292,6 +293,10 @@ class Review:
     def _of_last_standby(self) -> tuple[Cost, ...]:
         kind = Kind.STRANDED if self.departure else Kind.OTHERS_DOWN
         return (Cost(kind, catching_up.starved(self.before, self.after)),)
+
+    @cached_property
+    def _of_successor(self) -> tuple[Cost, ...]:
+        return (Cost(Kind.NO_SUCCESSOR, catching_up.without_successor(self.before, self.after)),)
 
     def _provisional(self) -> Iterator[Cost]:
         if truthy(self.before.get("have-quorum", "true")) or self.later or self.departure is Departure.SHUTDOWN:

@@ -34,7 +34,7 @@ from crm.workflows.fencing.plan import Plan, Trial
 from crm.workflows.fencing.planning import write
 from crm.workflows.fencing.ways import NotPossible, Request
 
-NEVER: Final = frozenset((Kind.DATA, Kind.QUORUM))
+NEVER: Final = frozenset((Kind.DATA, Kind.NO_SUCCESSOR, Kind.QUORUM))
 """No test is worth these costs."""
 GRAVE: Final = NEVER | {Kind.STRANDED}
 CALM_S: Final = 60.0

@@ -86,7 +86,7 @@ def test_redis_waits_for_its_last_primary_or_for_a_person(pair):
     pair.redis(old, "del last")
     pair.lose_primary_beside_a_stalled_standby(old, new)
     pair.sh(new, "crm --force --wait resource stop cache-copies cache-delays")
-    pair.sh(new, "crm --force --wait resource start cache-copies cache-delays")
+    pair.sh(new, "crm --force resource start cache-copies cache-delays")
     pair.says(new, f"no copy may serve: {new} has been behind the primary")
     assert "loses all writes that it lacks" in pair.sh(new, restore, 1)
     pair.sh(new, f"{restore} --force")

@@ -154,18 +154,20 @@ def at_rest(cib: _Element, change: Change) -> ClusterState:
 
 
 def starved(base: _Element, root: _Element) -> str:
-    """Return sentences about the primaries that lose their last standby by a change, and cannot go on without one.
-
-    It also names those that end while their standbys are behind, so that none takes over.
-    """
-    present = replicated(base)
-    fed = {data.name for data in present if data.needs_standby and data.standbys}
-    lacks = {data.name: lacking([(data, data.standbys)]) for data in present if data.is_measured and data.primaries}
-    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if fed or any(lacks.values()) else ()
+    """Return sentences about the primaries that lose their last standby by a change, and cannot go on without one."""
+    fed = {data.name for data in replicated(base) if data.needs_standby and data.standbys}
+    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if fed else ()
     lonely = (data for data in later if data.name in fed and data.is_starved)
+    return " ".join(f"{data.clone.id} loses its last standby: {keepers.STARVED}." for data in lonely)
+
+
+def without_successor(base: _Element, root: _Element) -> str:
+    """Return sentences about the primaries that a change ends while their standbys are behind."""
+    served = (data for data in replicated(base) if data.is_measured and any(n in data.running for n in data.primaries))
+    lacks = {data.name: lacking([(data, data.standbys)]) for data in served}
+    later = copies.read(at_rest(deepcopy(root), lambda _: None)) if any(lacks.values()) else ()
     waiting = (data for data in later if lacks.get(data.name) and bars.without_primary(data))
-    texts = [f"{data.clone.id} loses its last standby: {keepers.STARVED}." for data in lonely]
-    return " ".join((*texts, *(f"{lacks[data.name]} It would not be promoted." for data in waiting)))
+    return " ".join(f"{lacks[data.name]} It would not be promoted. Wait until it has caught up." for data in waiting)
 
 
 def _measure(target: Target, wanted: Iterable[Copies]) -> bool:
