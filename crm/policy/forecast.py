@@ -3,7 +3,7 @@
 Theory of operation. `rounds` is the only loop of this kind. Plans of commands, rehearsals and the proposals of
 `crm why` all use it. After each transition, the CIB gets the attributes and promotion scores that the agents set
 (`crm.policy.agent_values`). `doubts.of` and `left_to_agents` name the values that are only assumed. Moves end as
-they do on the DC (`crm.policy.move_ends`).
+they do on the DC (`crm.policy.constraints.move_ends`).
 """
 
 from collections.abc import Collection, Iterable, Iterator, Sequence

@@ -18,7 +18,7 @@ from functools import partial
 from lxml.etree import _Element
 
 from agents.common.process.garbage import without_collection
-from crm.policy import move_ends, refused_migrations
+from crm.policy import refused_migrations
 from crm.policy.actions.collective import create_actions
 from crm.policy.actions.definitions import DefinitionCheck, clear_removed
 from crm.policy.actions.delayed_connections import await_unreached
@@ -33,6 +33,7 @@ from crm.policy.actions.unfinished import show_running_starts, unfinished_operat
 from crm.policy.assign import assign
 from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
 from crm.policy.assign.new_members import with_newcomers_banned
+from crm.policy.constraints import move_ends
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
 from crm.policy.constraints.read import Constraints, read_constraints

@@ -1,4 +1,4 @@
-"""Defines the constraints of a move that the cluster ends by itself (`crm.policy.move_ends`).
+"""Defines the constraints of a move that the cluster ends by itself (`crm.policy.constraints.move_ends`).
 
 They have the ids of all moves and bans. The id of their rule has a mark, with the time at which the move began. So the
 mark survives an edit as text, and a node of 0.6.0 reads an ordinary constraint.

@@ -120,8 +120,7 @@ class Review:
             *(self._of_new_primary if Kind.STRANDED in kinds else ()),
             *(self._of_plan() if kinds & _OF_PLAN else ()),
             *(Cost(Kind.NO_NODE, each) for each in (self.failing_moves if kinds & {Kind.NO_NODE} else ())),
-            *(Cost(Kind.NO_MOVE, each) for each in (self.impossible_moves if Kind.NO_MOVE in kinds else ())),
-            *(self._of_return if Kind.MOVES_BACK in kinds else ()),
+            *self._of_moves(kinds),
             *(self._of_data if self.data_loss in kinds else ()),
             *(self._of_unlogged if kinds & {Kind.UNLOGGED, Kind.LEFT_AT_SHUTDOWN} else ()),
             *(self._of_written_data if kinds & _OF_WRITES else ()),
@@ -130,6 +129,12 @@ class Review:
             *(self._provisional() if Kind.PROVISIONAL in kinds else ()),
         ]
         return tuple(each for kind in Kind if kind in kinds for each in found if each.kind is kind and each.text)
+
+    def _of_moves(self, kinds: frozenset[Kind]) -> Iterator[Cost]:
+        if Kind.NO_MOVE in kinds:
+            yield from (Cost(Kind.NO_MOVE, each) for each in self.impossible_moves)
+        if Kind.MOVES_BACK in kinds:
+            yield from self._of_return
 
     @cached_property
     def failing_moves(self) -> tuple[str, ...]:

@@ -1,7 +1,7 @@
 """Finds a move after which the service would return at once, because it has no stickiness or prefers another node.
 
-The cluster then holds the service with the constraint of the move (`crm.policy.move_ends`). It lets the service return
-only if another one would stay down otherwise.
+The cluster then holds the service with the constraint of the move (`crm.policy.constraints.move_ends`). It lets the
+service return only if another one would stay down otherwise.
 """
 
 import time

@@ -63,7 +63,7 @@ def move(
     (several) if it is unclear from which node it should move.
     `force`: if the resource runs on exactly one other node, ban that node, too. `may_stay` does so only for a clone or
     bundle. During a live migration, a move to either end is accepted. It bans nothing, because that would restart the
-    resource. `passing`: the cluster removes the constraints when the move is over (`crm.policy.move_ends`).
+    resource. `passing`: the cluster removes the constraints when the move is over (`crm.policy.constraints.move_ends`).
     """
 
     def plan(cib: _Element) -> Moved:

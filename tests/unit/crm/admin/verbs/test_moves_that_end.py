@@ -13,7 +13,7 @@ from crm.admin.verbs.resources import locate
 from crm.cib.records import passing_moves
 from crm.forecast.review.command import review
 from crm.policy import inject
-from crm.policy.move_ends import AGENTS_S
+from crm.policy.constraints.move_ends import AGENTS_S
 from crm.policy.replicas.records import MARIADB, REDIS
 from crm.policy.schedule import ends_of_moves, schedule
 
