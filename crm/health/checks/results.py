@@ -15,7 +15,8 @@ from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_ap
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import CLOUD_ADDRESS, FOLDERS, VOLUME
 from crm.api.status_answer import StatusAnswer
-from crm.cib import claims, left_out
+from crm.cib import claims
+from crm.cib.records import left_out
 from crm.cib.settings import Reader
 from crm.policy import service_parts
 from crm.policy.model import INFINITY, ClusterState, Primitive

@@ -28,7 +28,7 @@ from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
-from crm.cib.left_out import LEFT_OUT
+from crm.cib.records.left_out import LEFT_OUT
 from crm.config import releases
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Report, Run, Work
@@ -66,36 +66,64 @@ def plan(
     before = leaving.stored(cib, own)
     left = _left(cib, own, wish, data, leave, before)
     line = partial(_line, wish, data, leave)
-    if wish == ProtectRequest(wish.units[:1]):  # It may name the service, and none of its units.
-        named = (each for each in own if each.units and wish.units[0] not in each.units)
-        wish = next((ProtectRequest(tuple(each.units)) for each in named), wish)
+    wish = _with_own_units(wish, own)
     try:
         proposal = propose(target, cib, wish, data.folders, (*left, *wish.folders.removed))
     except ApiError as error:
         proposal = Proposal(wish, unknown=(error.message,))
     if problems := list(leaving.mistakes(leave, before, (), [each.path for each in proposal.places])):
         raise WizardError("nothing was changed", problems)
-    if proposal.unconfirmed:
-        paths = proposal.unconfirmed
-        causes = [f"{each} belongs to another user on another node, whose files it would replace" for each in paths]
-        safe = line(*(word for each in paths for word in ("--folder", each)))
-        raise _cannot_follow(paths, causes, f"if it is the application's, name it:  {safe}", line)
+    _refuse_doubts(proposal, line, has_source=bool(wish.folders.source or data.source))
     work = _carry(target, configuration, own, wish, data, proposal, line)
     problems = list(databases.without_volume(cib, configuration.root, wish.ip))
     if problems and not databases.has_file_system(cib, own, data.folders):
         raise refusal(work.name, problems)
-    if dropped := _dropped(target, own, wish, data):
-        left = list(dict.fromkeys((*left, *dropped)))
+    left = list(dict.fromkeys((*left, *_dropped(target, own, wish, data))))
     work = leaving.added_to(work, configuration, before, left)
-    facts = [*proposal.facts, *work.facts, *([f"Left out by name: {', '.join(left)}."] if left else [])]
     whole = f"{work.line} {command_line(replace(leave, removed=()).words)}".rstrip()
-    facts += [f"The command is:  {covered(whole)}"] if proposal.gaps else []
-    risks = [_with_options(each, wish) for each in work.risks]
-    if proposal.unknown:
-        text = f"Vigil could not look for all data of {work.name}, so some may not follow it: "
-        safe = f"correct that, and repeat:  {line()}"
-        risks.append(Risk(RiskCode.STATE_LEFT_BEHIND, work.name, f"{text}{'; '.join(proposal.unknown)}.", safe))
-    return _reporting(replace(work, line=whole, facts=tuple(facts), risks=tuple(risks)), proposal.left)
+    risks = (*(_with_options(each, wish) for each in work.risks), *_unseen(work.name, proposal, line()))
+    work = replace(work, line=whole, risks=risks)
+    return _reporting(replace(work, facts=tuple(_facts(work, proposal, left))), proposal.left)
+
+
+def _with_own_units(wish: ProtectRequest, own: Sequence[Service]) -> ProtectRequest:
+    """Return a wish for the units of a service, if the command has nothing but the name of that service."""
+    named = (each for each in own if each.units and wish.units[0] not in each.units)
+    is_bare = wish == ProtectRequest(wish.units[:1])
+    return next((ProtectRequest(tuple(each.units)) for each in named if is_bare), wish)
+
+
+def _facts(work: Work, proposal: Proposal, left: Sequence[str]) -> Iterator[str]:
+    yield from (*proposal.facts, *work.facts)
+    if left:
+        yield f"Left out by name: {', '.join(left)}."
+    if proposal.gaps:
+        yield f"The command is:  {covered(work.line)}"
+
+
+def _unseen(name: str, proposal: Proposal, line: str) -> Iterator[Risk]:
+    if why := "; ".join(proposal.unknown):
+        text = f"Vigil could not look for all data of {name}, so some may not follow it: {why}."
+        yield Risk(RiskCode.STATE_LEFT_BEHIND, name, text, f"correct that, and repeat:  {line}")
+
+
+def _refuse_doubts(proposal: Proposal, line: Callable[..., str], *, has_source: bool) -> None:
+    """Raise WizardError if a found place could replace the files that count."""
+    if proposal.places and proposal.absent:
+        causes = [f"{node} is offline, and may have other files there" for node in proposal.absent]
+        safe = f"start {listed(proposal.absent)}, and repeat:  {line()}"
+        raise _cannot_follow([each.path for each in proposal.places], causes, safe, line)
+    if paths := proposal.unconfirmed:
+        causes = [f"{each} belongs to another user on another node, whose files it would replace" for each in paths]
+        named = line(*(word for each in paths for word in ("--folder", each)))
+        raise _cannot_follow(paths, causes, f"if it is the application's, name it:  {named}", line)
+    if proposal.disputed and not has_source:
+        causes = [f"{path} has data on {node}, which does not run the service" for path, node in proposal.disputed]
+        raise _cannot_follow(list(dict(proposal.disputed)), causes, _choosing(line), line)
+
+
+def _choosing(line: Callable[..., str]) -> str:
+    return f"name the node whose files count; the others set theirs aside:  {line('--source', 'NODE')}"
 
 
 def _only_chooses_source(cib: _Element, own: Sequence[Service], wish: ProtectRequest) -> bool:
@@ -146,13 +174,6 @@ def _carry(
     """Plan the proposal. If only its additions fail, the refusal says how to leave them out."""
     cib, pristine = configuration.base, deepcopy(configuration.root)
     paths = [each.path for each in proposal.places]
-    choose = f"name the node whose files count; the others keep theirs aside:  {line('--source', 'NODE')}"
-    if paths and proposal.absent:
-        causes = [f"{node} is offline, and may have other files there" for node in proposal.absent]
-        raise _cannot_follow(paths, causes, f"start {listed(proposal.absent)}, and repeat:  {line()}", line)
-    if proposal.disputed and not (typed.folders.source or data.source):
-        causes = [f"{path} has data on {node}, which does not run the service" for path, node in proposal.disputed]
-        raise _cannot_follow(list(dict(proposal.disputed)), causes, choose, line)
     try:
         return _on_volume_or_mirror(target, configuration, own, typed, data, proposal)
     except WizardError as error:
@@ -160,7 +181,7 @@ def _carry(
             raise
         causes = error.problems or (error.title,)
         named = [each for each in proposal.gaps if any(each in cause for cause in causes)]
-        safe = choose if isinstance(error, DifferentFilesError) else f"correct that, and repeat:  {line()}"
+        safe = _choosing(line) if isinstance(error, DifferentFilesError) else f"correct that, and repeat:  {line()}"
         raise _cannot_follow(named or paths or proposal.gaps, causes, safe, line) from None
 
 
@@ -187,18 +208,30 @@ def _on_volume_or_mirror(
     cib, wish = configuration.base, proposal.wish
     folders = [each.path for each in proposal.places if not each.is_file]
     has_volume = bool(given.folders) or any(of_service(cib, each.name) for each in own)
-    has_mirror = (
-        replace(typed.folders, source="", removed=()).words or mirror_of(cib, *(each.name for each in own)) is not None
-    )
-    if not folders or (has_mirror and not (has_volume or proposal.names_store)):
+    if not folders or (_has_mirror(cib, own, typed) and not (has_volume or proposal.names_store)):
         return adopt.plan(target, configuration, wish, given)
     if not has_volume and (lacks := list(_without_drbd(target, cib, proposal.hosts))):
         work = adopt.plan(target, configuration, replace(wish, folders=replace(wish.folders, lacks_volume=True)), given)
         return replace(work, facts=(f"--data would lose no flushed write, but {'; '.join(lacks[:2])}",))
+    return _on_volume(
+        target, configuration, proposal, folders, replace(given, source=given.source or typed.folders.source)
+    )
+
+
+def _has_mirror(cib: _Element, own: Sequence[Service], typed: ProtectRequest) -> bool:
+    """Return whether the user has chosen the mirror for the service, now or earlier."""
+    is_typed = bool(replace(typed.folders, source="", removed=()).words)
+    return is_typed or mirror_of(cib, *(each.name for each in own)) is not None
+
+
+def _on_volume(
+    target: Target, configuration: Configuration, proposal: Proposal, folders: Sequence[str], given: DataRequest
+) -> Work:
+    wish = proposal.wish
     mirrored = tuple(each for each in wish.folders.added if each not in folders)
     outer = [each for each in given.folders if not _is_in(each, folders)]
     try:
-        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source or typed.folders.source)
+        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source)
         files = _without_idle_source(replace(wish.folders, added=mirrored))
         return adopt.plan(target, configuration, replace(wish, folders=files), data)
     except WizardError as error:

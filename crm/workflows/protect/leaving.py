@@ -12,9 +12,9 @@ from agents.storage.mirror.scope import is_within
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib import claims, nvpairs
-from crm.cib.left_out import LEFT_OUT
 from crm.cib.nvpairs import META
 from crm.cib.records import acceptances
+from crm.cib.records.left_out import LEFT_OUT
 from crm.cib.settings import Reader
 from crm.health.codes import Code
 from crm.health.finding import Identity
