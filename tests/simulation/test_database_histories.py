@@ -92,7 +92,7 @@ PLANTED = {
     "a server starts writable": (0, "one primary", (Folder, "forbid_writable_start", always)),
     "commits stop waiting before the record drops a standby": (4, "acknowledged writes", with_rule("lead", backwards)),
     "the record names a standby for which no commit waits": (0, "acknowledged writes", with_rule("lead", without_mark)),
-    "a standby wins an election without the votes": (9, "acknowledged writes", (rules, "is_elected", always)),
+    "a standby wins an election without the votes": (18, "acknowledged writes", (rules, "is_elected", always)),
     "a server is promoted before its record is stored": (0, "record", with_rule("promote", backwards)),
     "the half of a pair stores before the fencing": (14, "record", (rules, "binds", always)),
     "writes that only one copy has are rewound": (12, "nothing deleted", (rules, "is_superseded", always)),
