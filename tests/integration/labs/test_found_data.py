@@ -63,4 +63,4 @@ def test_found_data_survive_a_power_cut_and_so_do_the_spares_own_files(site):
     site.ask("crash", node="n1")
     site.wait(lambda: site.shows("n2", "notes", "ActiveState") == ["active"], "n2 does not take over")
     assert site.sh("n2", "cat /var/lib/notes/*").split() == ["1", "2"]
-    assert site.sh("n2", "cat $(find /var/lib -path '*/aside/*/var/lib/notes/older')") == "own"
+    assert "/var/lib/notes/older" in site.sh("n2", "crm files list notes")

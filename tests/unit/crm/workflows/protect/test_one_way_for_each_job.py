@@ -3,6 +3,7 @@
 import pytest
 from test_protect_plans import IP, Nodes
 
+from crm.workflows.protect import databases
 from crm.workflows.wizards import builtin, plans, recipes
 from crm.workflows.wizards.recipes import WizardError
 
@@ -31,7 +32,9 @@ def test_an_older_wizard_works_and_names_the_newer_command(name):
     ],
 )
 def test_protect_names_the_wizard_for_a_database(unit, wizard):
-    hints = [each.rpartition(":  ")[2] for each in Nodes().protect(unit, IP).warnings if "crm script" in each]
+    (nodes := Nodes()).protect(unit, IP)
+    problems = databases.without_volume(nodes.edit.base, nodes.edit.root, IP)
+    hints = [each.rpartition(":  ")[2] for each in problems if "crm script" in each]
     assert hints == ([f"crm script run {wizard} ip={IP}"] if wizard else [])
 
 

@@ -12,7 +12,7 @@ import pytest
 
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
-from agents.services.units.facts import Address, Machine, Unit
+from agents.services.units.facts import Address, Belongings, Machine, Unit
 from agents.storage.drbd.facts import MIB, Folder, Host, Link, Order, Progress, Volume
 from crm.admin.editing.configuration import Mode
 from crm.admin.verbs.documents import DocumentTarget
@@ -104,6 +104,8 @@ class Cluster:
             runs = params["node"] in self.where("shop")
             unit = Unit("shop.service", running=runs, start_s=90, stop_s=90, definition="x")
             return asdict(Machine(dict.fromkeys(params["units"].split(), unit), Address()))
+        if method == "application.discover":
+            return dict.fromkeys(params["units"].split(), asdict(Belongings(installed=True)))
         if method == "volume.inspect":
             order = Order.of(params["order"])
             reached = {"reached": order.addresses if self.port_open else []}
