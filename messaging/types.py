@@ -55,6 +55,8 @@ NO_VIEW = ViewId(0, 0)
 class Shortfall(IntEnum):
     """What a view lacks for quorum, as far as the remedy depends on it. Members send the numbers in six bits."""
 
+    UNTOLD = 0
+    """No member sends it. This module is public, so the name stays."""
     OTHER = 1
     """The view lacks nothing, or none of the following."""
     UNSEEN_NODES = 2
