@@ -11,13 +11,14 @@ from crm.shell import changes, loading, reading, run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
+from crm.workflows.protect import wizards
 from crm.workflows.wizards import plans
 from crm.workflows.wizards.recipes import Recipe
 
 
 class _Dialog(run_workflow.Dialog):
     def report(self, report: Report) -> None:
-        for line in report.done:
+        for line in (*report.done, *report.unproven, *report.remaining):
             self.shell.warn(line)
 
 
@@ -26,7 +27,7 @@ def statements(shell: Shell, recipe: Recipe, values: Mapping[str, str]) -> str:
     if recipe.is_routed:
         return plans.of_statements(reading.current(shell).root, recipe, values).text
     if not recipe.is_database:
-        return recipe.fill(values)  # It needs no session.
+        return wizards.add_statements(recipe, values).fill(values)  # It needs no session.
     work = plans.plan(shell.live, recipe, values)
     for step in work.steps:
         shell.warn(step)
@@ -42,10 +43,14 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
             values = {**values, "password": secret_input.ask("password")}
         except ValueError as error:
             raise ShellError(str(error)) from None
-    if not (recipe.is_database or (recipe.is_routed and shell.session.live and not shell.collecting)):
+    request = wizards.read_request(recipe, values) if mode is Mode.CREATE else None
+    if not (recipe.is_database or ((recipe.is_routed or request) and shell.session.live and not shell.collecting)):
         return _load(shell, recipe, values, source, mode)
 
     def plan(target: Target, configuration: Configuration) -> Work:
+        if request:
+            work = wizards.plan(target, configuration, request)
+            return replace(work, text=configuration.text(sorted(configuration.changed_ids())))
         work = plans.plan(target, recipe, values, mode)
         if work.edit:
             work.edit(configuration.root)
@@ -58,6 +63,10 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
 
 
 def _load(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mode: Mode) -> str:
+    if wizards.read_request(recipe, values):
+        recipe = wizards.add_statements(recipe, values, reading.current(shell).root)
+    if shell.session.live:
+        wizards.check_address(shell.live, recipe, values)
     text = recipe.fill(values) if not recipe.is_routed else ""
     if recipe.is_routed or mode is not Mode.REPLACE:
         work = plans.of_statements(reading.current(shell).root, recipe, values)

@@ -17,7 +17,7 @@ from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib.settings import Reader
-from crm.workflows.protect import needs, resources
+from crm.workflows.protect import needs, resources, wizards
 from crm.workflows.protect.folders import resources as folders
 from crm.workflows.protect.guests import resources as guests
 from crm.workflows.protect.request import NeedsRequest
@@ -65,7 +65,7 @@ def wizard(line, site):
         return f"{recipe.complete(values)['id']}-ip"
     if "resource" in examples:
         values["resource"] = protect(site)
-    load(site, plans.of_statements(site.root, recipe, values).text)
+    load(site, plans.of_statements(site.root, wizards.add_statements(recipe, values, site.root), values).text)
     return values.get("resource") if "resource" in examples else last(site)
 
 

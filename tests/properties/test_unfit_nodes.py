@@ -115,7 +115,7 @@ def test_a_service_leaves_a_pulled_cable(name):
     assert site.place() == site.spare
     site.set(site.home, {ATTRIBUTE: None})
     site.log.clear()
-    assert site.stays() or name in ("nginx", "virtual-ip")  # These have no stickiness.
+    assert site.stays() or name == "virtual-ip"  # It has no stickiness.
 
 
 @pytest.mark.parametrize("name", ["protect", "protect --folder", "postgresql", "mariadb"])

@@ -7,10 +7,12 @@ from agents.common.ipc.errors import ApiError
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.resources import RESOURCE_TAGS
 from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import xml
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Section, Source, below, choice, several
 from crm.workflows.driver.plan import Work
+from crm.workflows.protect import wizards
 from crm.workflows.wizards import plans, recipes
 
 
@@ -19,8 +21,11 @@ def form(source: Source) -> Form:
     recipe = recipes.named(source.subject)
 
     def write(configuration: Configuration, changes: Changes) -> Work:
+        values, is_live = below("p", changes), not isinstance(source.target, DocumentTarget)
         try:
-            found = plans.plan(source.target, recipe, below("p", changes))
+            if is_live and (request := wizards.read_request(recipe, values)):
+                return wizards.plan(source.target, configuration, request)
+            found = plans.plan(source.target, wizards.add_statements(recipe, values, source.cib), values)
         except ApiError as error:
             raise ValueError(error.message) from None
         statements = parse(found.text)
@@ -28,6 +33,11 @@ def form(source: Source) -> Form:
         if taken := [each.identity for each in statements if each.identity in known]:
             naming = recipe.parameters[0].name  # A wizard makes its names from its first parameter.
             raise FieldError({f"p.{naming}": f"{taken[0]} exists already: expected another {naming}"})
+        try:
+            if is_live:
+                wizards.check_address(source.target, recipe, values)
+        except ApiError as error:
+            raise FieldError({"p.ip": error.message}) from None
         configuration.apply(statements, Mode.CREATE)
         return found
 

@@ -187,7 +187,7 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest, mou
     design = Design(
         name, {unit: _limits(hosts, unit) for unit in units}, ip, checks if wish.checks is None else wish.checks, only
     )
-    takeover = _decide(target, state, replace(design, by_provider=found.by_provider), found, present)
+    takeover = _decide(target, state, replace(design, by_provider=found.by_provider, ids=wish.ids), found, present)
     usable = [node for node in members if node in (*hosts.machines, *hosts.absent)]
     subject = folders.Subject(
         name, cron_jobs.applications(units), usable, takeover.home, [each.name for each in present]

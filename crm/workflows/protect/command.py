@@ -1,6 +1,6 @@
 """Has all options of `crm protect`, and chooses the plan for what a user has typed in the shell or in the console."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
 from dataclasses import dataclass, replace
 from functools import partial
 from typing import Annotated, Final
@@ -70,8 +70,13 @@ _FOUND: Final = {
 OPTIONS: Final = frozendict({flag: _FOUND[flag] for flag in (*_ORDER.split(), *_FOUND)})
 
 
-def planner(typed: Typed, dns_key: str = "") -> Callable[[Target, Configuration], Work]:
-    """Return the function that makes the plan. `dns_key`: the key itself. Raise WizardError."""
+def planner(
+    typed: Typed, dns_key: str = "", ids: Mapping[str, str] = frozendict()
+) -> Callable[[Target, Configuration], Work]:
+    """Return the function that makes the plan. Raise WizardError.
+
+    `dns_key`: the key itself. `ids`: those of `ProtectRequest`.
+    """
     kind, command = _kind_of(typed), Command().filled(typed)
     if command.no_check:
         typed = {**typed, "--check": ()}
@@ -80,7 +85,11 @@ def planner(typed: Typed, dns_key: str = "") -> Callable[[Target, Configuration]
     if kind not in Kind.SERVICES:
         guest = GuestRequest(MACHINE if command.vm else CONTAINER, command.vm or command.container)
         return partial(adopt.plan, wish=guest.filled(typed), data=data)
-    wish = ProtectRequest(command.units or (UNKNOWN_UNIT,), access=AccessRequest(key=dns_key)).filled(typed).checked()
+    wish = (
+        ProtectRequest(command.units or (UNKNOWN_UNIT,), access=AccessRequest(key=dns_key), ids=ids)
+        .filled(typed)
+        .checked()
+    )
     if data.folders and not wish.folders.added:
         wish = replace(wish, folders=replace(wish.folders, source=""))
     if command.compose:

@@ -1,6 +1,7 @@
 """What a user asks of `crm protect`."""
 
 import re
+from collections.abc import Mapping
 from dataclasses import dataclass, field, replace
 from typing import Annotated, Self
 lazy import ipaddress
@@ -115,6 +116,8 @@ class ProtectRequest(Request):
         "--test COMMAND", "Each node tests changed settings with it. '': none.", "Test of settings", Kind.SERVICES,
         hint="such as shop --check",
     )] = None  # fmt: skip
+    ids: Mapping[str, str] = frozendict()
+    """The ids that a wizard has for the primitives of its units. No option sets them."""
 
     def checked(self) -> Self:
         problems = [text for each in self.units or [""] if (text := _mistake(each))]

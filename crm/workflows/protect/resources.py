@@ -49,6 +49,8 @@ class Design:
     nodes: tuple[str, ...] = ()
     by_provider: bool = False
     """Whether a provider's API moves the address."""
+    ids: Mapping[str, str] = frozendict()
+    """The ids for the new primitives of some units. The others get the name of their unit."""
 
 
 def id_for(text: str) -> str:
@@ -72,7 +74,10 @@ def write(configuration: Configuration, design: Design) -> Service:
     root = configuration.root
     known = services(root)
     present = {unit: element for each in known for unit, element in each.units.items()}
-    units = [unit_in(configuration, unit, present.get(unit), *limits) for unit, limits in design.units.items()]
+    units = [
+        unit_in(configuration, unit, present.get(unit), *limits, name=design.ids.get(unit, ""))
+        for unit, limits in design.units.items()
+    ]
     if design.name not in (each.name for each in known):
         new_group(configuration, design.name, units[0].get("id", ""))
     group = resource_in(root, design.name)
@@ -117,11 +122,13 @@ def new_group(configuration: Configuration, name: str, member: str) -> None:
     generated_settings.give(root, group, {**STICKY, **generated_settings.SERVICE})
 
 
-def unit_in(configuration: Configuration, unit: str, element: _Element | None, start_s: int, stop_s: int) -> _Element:
-    """Return the primitive of a unit. Timeouts only grow."""
+def unit_in(
+    configuration: Configuration, unit: str, element: _Element | None, start_s: int, stop_s: int, *, name: str = ""
+) -> _Element:
+    """Return the primitive of a unit. `name`: the id for a new one. Timeouts only grow."""
     root = configuration.root
     if element is None:
-        element = create(configuration, unit, f"systemd:{id_for(unit)}")
+        element = create(configuration, name or unit, f"systemd:{id_for(unit)}")
         element.set("type", unit.removesuffix(".service"))
     if not protected_units.is_protected(settings := Reader(root), element):
         # A node without a guard yet may start a second copy. The one that has the clients runs on.

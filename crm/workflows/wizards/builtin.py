@@ -64,11 +64,10 @@ primitive {id} ocf:heartbeat:LVM-activate \\
   params vgname={vgname} vg_access_mode={vg_access_mode} [[activation_mode={activation_mode}]] meta @retry@ \\
   op start timeout=90s op stop timeout=90s op monitor interval=30s timeout=90s
 """,
-        "service": """Any unit of systemd, without an address (crm protect sets up both)
+        # `crm.workflows.protect.wizards` has the statements of the wizards for units.
+        "service": """Any unit of systemd, without an address, by crm protect
 %% id: the resource
 %% unit nginx: the unit, without .service
-primitive {id} systemd:{unit} meta @service@ \\
-  op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
 """,
         "connectivity": """Services leave a node that has lost the network
 %% id=ping: the resource
@@ -92,7 +91,8 @@ location {id}-{resource} {resource} rule -inf: {id} eq 0
 """,
     },
     "Server": {
-        "apache": """The Apache web server behind its own address; see also: crm protect
+        # The statements of both web servers are for a configuration file that no unit reads.
+        "apache": """The Apache web server behind its own address, by crm protect
 %% id=web: the group
 %% ip 192.0.2.10: its address
 %% configfile=/etc/apache2/apache2.conf: of Apache
@@ -104,7 +104,7 @@ primitive {id}-server ocf:heartbeat:apache \\
   op start timeout=40s op stop timeout=60s op monitor interval=10s timeout=20s
 group {id} {id}-ip {id}-server meta @service@
 """,
-        "nginx": """The nginx web server behind its own address; see also: crm protect
+        "nginx": """The nginx web server behind its own address, by crm protect
 %% id=web: the group
 %% ip 192.0.2.10: its address
 %% configfile=/etc/nginx/nginx.conf: of nginx
@@ -114,13 +114,9 @@ primitive {id}-server ocf:heartbeat:nginx params configfile={configfile} \\
   op start timeout=60s op stop timeout=60s op monitor interval=10s timeout=30s
 group {id} {id}-ip {id}-server meta @service@
 """,
-        "haproxy": """The HAProxy load balancer behind its own address; see also: crm protect
+        "haproxy": """The HAProxy load balancer behind its own address, by crm protect
 %% id=lb: the group
 %% ip 192.0.2.10: its address
-primitive {id}-ip ocf:heartbeat:IPaddr2 params ip={ip} \\
-  op start timeout=20s op stop timeout=20s op monitor interval=10s timeout=20s
-primitive {id}-haproxy systemd:haproxy op start timeout=100s op stop timeout=100s op monitor interval=10s timeout=100s
-group {id} {id}-ip {id}-haproxy meta @service@
 """,
         # Clients of version 4 reclaim locks only within the same scope, and those of version 3 only after a notice from
         # the server's address. On Debian, the agent does not stop nfsdcld, which has a file open on the storage.
@@ -193,10 +189,6 @@ location fence-{node}-elsewhere fence-{node} -inf: {node}
 }
 
 SUCCESSORS: Final = {
-    ("Basic", "service"): "crm protect {unit}",
-    ("Server", "apache"): "crm protect apache2 --ip {ip}",
-    ("Server", "nginx"): "crm protect nginx --ip {ip}",
-    ("Server", "haproxy"): "crm protect haproxy --ip {ip}",
     ("Server", "vm"): "crm protect --vm NAME",
     ("Stonith", "ipmi"): "crm fencing setup ipmi {node}={ip} --user {username}",
 }

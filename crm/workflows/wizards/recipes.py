@@ -22,6 +22,7 @@ from crm.admin.verbs.problems import VerbError
 from crm.workflows.wizards import builtin, databases
 
 _DATABASE: Final = "Database"
+_OWN: Final = "Own"
 _PARAMETER: Final = re.compile(r"%%\s*([\w-]+)(\??)(?:=(\S*))?(?:\s+([^:]*))?:\s*(.*)")
 _SLOT: Final = re.compile(r"\{([\w-]+)\}")
 _OPTIONAL: Final = re.compile(r"\[\[(.*?)\]\]", re.DOTALL)
@@ -52,6 +53,12 @@ class Recipe:
     title: str
     parameters: tuple[Parameter, ...]
     text: str
+    statements: str = ""
+    """Finished statements that take the place of `text`."""
+
+    @property
+    def is_built_in(self) -> bool:
+        return self.category != _OWN
 
     @property
     def is_database(self) -> bool:
@@ -86,6 +93,8 @@ class Recipe:
         `cib`: the cluster, whose `rsc_defaults` outrank the usual meta-attributes.
         """
         values = {**self.complete(given), **(found or {})}
+        if self.statements:
+            return self.statements
         text = _DEFAULTS.sub(lambda mark: _defaults(mark[1] or "", mark[2], cib), self.text)
         text = _OPTIONAL.sub(lambda part: part[1] if all(map(values.get, _SLOT.findall(part[1]))) else "", text)
         return _SLOT.sub(lambda slot: _quoted(values[slot[1]]), text)
@@ -124,7 +133,7 @@ def every(folders: Iterable[str] = ()) -> dict[str, Recipe]:
     found = {name: parse(name, category, text) for category, some in ours.items() for name, text in some.items()}
     for folder in folders:
         for path in sorted(Path(folder).glob("*.recipe")):
-            found[path.stem] = parse(path.stem, "Own", path.read_text(encoding="utf-8"))
+            found[path.stem] = parse(path.stem, _OWN, path.read_text(encoding="utf-8"))
     return found
 
 

@@ -178,6 +178,22 @@ def test_a_node_that_was_off_loses_its_copy_and_gets_the_guard(site: Site) -> No
 
 
 @pytest.mark.extended
+def test_the_wizards_protect_a_unit_and_refuse_the_address_of_a_node(site: Site) -> None:
+    own = site.sh("n2", "hostname -I").split()[0]
+    assert f"n2: {own} is its own address" in site.sh("n1", f"crm --force script run virtual-ip ip={own}", 1)
+    site.install("porter.service", WORKER + AT_BOOT)
+    site.sh("n2", "systemctl enable --now porter")
+    pid = site.shows("n2", "porter", "MainPID")
+
+    site.sh("n1", "crm script run service id=door unit=porter")
+    assert site.shows("n2", "porter", "MainPID", "UnitFileState") == [*pid, "disabled"]
+    assert_skipped(site, "n1", "porter")
+    site.sh("n1", f"crm -w script run virtual-ip id=door-ip ip={site.ip(157)} resource=door")
+    assert site.place("door") == site.place("door-ip") == "n2"
+    site.sh("n1", "crm -F -w configure delete door-ip && crm unprotect porter")
+
+
+@pytest.mark.extended
 def test_a_return_that_was_interrupted_before_its_end_can_be_taken_back(site: Site) -> None:
     site.install("half.service", f"[Service]\nExecStart={SERVER} 8085\n{AT_BOOT}")
     pid = site.serve("n2", "half", 8085)

@@ -24,6 +24,7 @@ from crm.forecast.review import drawing
 from crm.forecast.review.dependencies import Dependencies
 from crm.shell import main
 from crm.shell.tools import crm_attribute
+from crm.workflows.protect import wizards
 from crm.workflows.wizards import recipes
 
 START = """
@@ -252,6 +253,7 @@ def test_the_form_of_a_wizard_adds_what_the_shell_adds(name: str) -> None:
         x.name: own.get(x.name, x.example.strip('"') or "x") for x in recipe.parameters if x.required or x.name in own
     }
     entries = entered(f"wizard {name}", {f"p.{key}": value for key, value in values.items()})
+    recipe = wizards.add_statements(recipe, values, cluster())
     assert text(result(entries)) == text(cluster(START + recipe.fill(values)))
     assert set(examined(entries, START + recipe.fill(values)).problems) in ({"p.id"}, {"p.node"})
 

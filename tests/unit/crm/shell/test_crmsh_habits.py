@@ -20,6 +20,7 @@ from crm.shell.commandline import shorthand
 from crm.shell.main import start
 from crm.shell.session import ShellError
 from crm.shell.tools.cibadmin import main as cibadmin
+from crm.workflows.protect import wizards
 from crm.workflows.wizards import recipes
 
 BASE = """
@@ -369,7 +370,8 @@ def test_each_wizard_makes_a_valid_configuration(name: str) -> None:
     given = {each.name: each.example.strip('"') or "web" for each in recipe.parameters if each.required}
     configuration = Configuration(xml.empty())
     configuration.apply(parse("node 1: n1\nnode 2: n2\nprimitive web ocf:vigil:Dummy"), Mode.CREATE)
-    statements = recipe.fill({**given, "id": "made"} if any(p.name == "id" for p in recipe.parameters) else given)
+    given |= {"id": "made"} if any(p.name == "id" for p in recipe.parameters) else {}
+    statements = wizards.add_statements(recipe, given).fill(given)
     configuration.apply(parse(statements), Mode.CREATE)
     wrong = [item for item in verify(configuration.root) if item.severity == "error"]
     assert wrong == []

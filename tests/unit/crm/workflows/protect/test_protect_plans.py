@@ -17,7 +17,7 @@ from crm.cib import xml
 from crm.forecast.review.lone_addresses import lone_addresses
 from crm.policy import inject
 from crm.workflows.driver.plan import Work
-from crm.workflows.protect import adopt, release, resources
+from crm.workflows.protect import adopt, release, resources, wizards
 from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.wizards import plans, recipes
 from crm.workflows.wizards.recipes import WizardError
@@ -73,7 +73,8 @@ def test_a_second_call_keeps_the_edits_of_the_user() -> None:
     nodes = Nodes()
     assert not nodes.protect("shop", IP, ["8080"], nodes=["n2"]).questions
     nodes.configure(
-        "primitive shop.service systemd:shop op start timeout=9min op stop timeout=9min op monitor interval=3s\n"
+        "primitive shop.service systemd:shop meta check-timeouts=false "
+        "op start timeout=9min op stop timeout=9min op monitor interval=3s\n"
         "primitive mail ocf:heartbeat:Dummy\ngroup shop shop-ip shop.service shop-check mail meta target-role=Stopped"
     )
     nodes.edit.rename("shop-ip", "front")
@@ -181,14 +182,16 @@ def test_behind_a_proxy_the_port_of_the_proxy_is_asked() -> None:
     ],
 )
 def test_an_older_wizard_names_a_lone_address(text: str, wizard: str, values: dict[str, str], said: str) -> None:
-    warnings = plans.plan(Nodes(text).edit.target, recipes.named(wizard), values).warnings
+    warnings = plans.plan(
+        Nodes(text).edit.target, wizards.add_statements(recipes.named(wizard), values), values
+    ).warnings
     assert said in " ".join(warnings) and bool(warnings) == bool(said)
 
 
 def test_an_older_wizard_refuses_an_address_in_use_and_follows_the_primary() -> None:
     target = Nodes(f"{VIP}primitive db ocf:vigil:Stateful\nclone dbs db meta promotable=true").edit.target
     with pytest.raises(WizardError, match=f"vip already uses {IP}"):
-        plans.plan(target, recipes.named("haproxy"), {"ip": IP})
+        plans.plan(target, wizards.add_statements(recipes.named("haproxy"), {"ip": IP}), {"ip": IP})
     values = {"id": "second", "ip": "192.0.2.10", "resource": "dbs"}
     assert "inf: second dbs:Promoted" in plans.plan(target, recipes.named("virtual-ip"), values).text
 

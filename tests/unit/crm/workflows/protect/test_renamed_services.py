@@ -13,6 +13,7 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.editing.named_resources import dangling
 from crm.admin.verbs.constraints import moves
 from crm.forecast.review.problems import of_configuration, of_edit
+from crm.workflows.protect import wizards
 from crm.workflows.protect.folders.resources import mirrors
 from crm.workflows.protect.guests import resources as guests
 from crm.workflows.protect.service import allowed
@@ -30,7 +31,7 @@ def of_wizard(recipe):
     found = defaultdict(str, {name: "" for name in re.findall(r"\{(\w+)\}", recipe.text) if name not in given})
     if recipe.is_routed:
         found |= {"new": "bgp", "sessions": "bgps", "clone": "all", "top": "all", "directors": "other"}
-    return Nodes(f"primitive other {DUMMY}\n{recipe.fill(given, found)}").edit.root
+    return Nodes(f"primitive other {DUMMY}\n{wizards.add_statements(recipe, given).fill(given, found)}").edit.root
 
 
 def of_protect(kind):
