@@ -68,7 +68,7 @@ def hazards(found: Survey, units: Sequence[str], own: Collection[str], ip: str) 
         for unit in units:
             if others := [name for name in machine.units[unit].wanted_by if name not in own]:
                 yield (
-                    f"On {node}, {', '.join(others)} depends on {unit}, and can start a second copy. "
+                    f"On {node}, {', '.join(others)} depends on {unit}, and would run without it on a spare. "
                     "Remove that dependency, or protect them together."
                 )
             if names := machine.units[unit].maybe_own:
