@@ -345,7 +345,8 @@ RESOURCE_META: Final = _table(
         "stop_start",
         "What is done when it is found active on several nodes: `block`: it is left to you; `stop_only`: all "
         "are stopped and stay so until `crm resource start` (not in a clone, or after a live migration); `stop_start`: "
-        "all are stopped, then one is started; `stop_unexpected`: all but the one that belongs there are stopped.",
+        "all are stopped, then one is started; `stop_unexpected`: all but the one that the cluster has started are "
+        "stopped.",
     ),
     Option("allow-migrate", BOOLEAN, "false", "Whether it may be migrated live."),
     Option("allow-unhealthy-nodes", BOOLEAN, "false", "Whether it may run on nodes with bad health."),
