@@ -116,6 +116,13 @@ class TestRedis:
             made.lab.wait_idle("n1")
             yield made
 
+    def test_a_move_of_the_primary_leaves_no_constraint(self, pair: Pair) -> None:
+        old, new = pair.roles()
+        for words, roles in ((f"dbs {new}", (new, old)), ("dbs", (old, new))):
+            move = f"crm --wait resource move {words}"  # It is refused until the standby has caught up.
+            pair.lab.wait(lambda move=move: pair.run(old, move).returncode == 0, "the primary does not move")
+            assert pair.constraints() == 0 and pair.roles() == roles
+
     def test_a_switch_right_after_a_burst_of_writes_keeps_them(self, pair: Pair) -> None:
         old, new = pair.roles()
         pair.sh(old, "crm resource switchover dbs")
