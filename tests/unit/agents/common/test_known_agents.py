@@ -42,6 +42,7 @@ NAMES_AGENTS = {
     "simulator/": "has made-up agents",
     "health/status/notices.py": "the notice that VRRP is still on",
     "health/status/routes.py": "reads the attributes of the two agents for routes",
+    "workflows/protect/wizards.py": "some wizards have the names of agents",
     "workflows/wizards/": "some wizards have the names of agents",
 }
 """The files and folders of `crm` that have the name of a known agent, with the reasons."""
