@@ -95,7 +95,7 @@ class FormerData:
     def kept(self) -> list[Path]:
         """Return the folders that only a person may delete."""
         first = set_aside.folder_for(self._place, ASIDE)
-        return sorted(each for each in first.parent.glob("*") if each.name.startswith(first.name))
+        return sorted(each for each in presence.glob(first.parent, "*") if each.name.startswith(first.name))
 
     def lack_of_room(self) -> str:
         """Return why a new copy does not fit beside the held data; empty if it does."""
@@ -153,7 +153,7 @@ class FormerData:
 def _files(place: Path) -> dict[Path, os.stat_result]:
     """Return the snapshots and logs in a folder, by their relative paths. Since Redis 7, the log has a folder."""
     found = {}
-    for each in (*place.glob("*"), *place.glob("*/*")):
+    for each in (*presence.glob(place, "*"), *presence.glob(place, "*/*")):
         with suppress(FileNotFoundError):  # A running server removes files.
             if _DATA.fullmatch(each.name) and not any(map(presence.is_symlink, (each, each.parent))):
                 found[each.relative_to(place)] = each.lstat()
