@@ -187,9 +187,15 @@ def examine(target: Target, cib: _Element, draft: Draft) -> Examined:
     lines = tuple(difference.unified(cib, configuration.root, ("now", "then"))[2:])
     found = plan.Plan((), ()) if wrong else review.plan
     lost = "" if wrong else sentences(review.costs(Client.CONSOLE.kinds(Stance.ASKS)))
-    of_edit = () if wrong else (each for each in review.risks() if not (work and each.code in work.meant))
-    named = (*without_stored(work.risks if work else (), cib), *of_edit)
+    named = () if wrong else _risks(review, work)
     return Examined(wrong, warnings, lines, found, digest, configuration.root, lost, work=work, risks=named)
+
+
+def _risks(review: Review, work: Work | None) -> tuple[Risk, ...]:
+    if work is None:
+        return review.risks()
+    of_edit = (each for each in review.risks() if each.code not in work.meant)
+    return (*without_stored(work.risks, review.before), *of_edit)
 
 
 def short_command(draft: Draft) -> str:

@@ -1,9 +1,9 @@
 """Get a person's acceptance of risks by their names (`crm.admin.commands.risks`). `--force` accepts none."""
 
-import shlex
 import sys
 from collections.abc import Collection, Sequence
 
+from agents.common.foreign_text import command_line
 from agents.common.secrecy import covered
 from crm.admin.commands.risks import Risk, advice, codes_of, options_for
 from crm.shell.session import ShellError
@@ -44,6 +44,6 @@ def _ask(shell: Shell, codes: Sequence[str]) -> None:
 
 def _again(typed: Sequence[str], options: Sequence[str]) -> str:
     if not typed:  # The commit at the end of a script.
-        return f"add {shlex.join(options)}"
+        return f"add {command_line(options)}"
     words = (*options, *typed) if "--" in typed else (*typed, *options)  # No option may follow "--".
-    return covered(shlex.join(("crm", *words)))
+    return covered(command_line(("crm", *words)))

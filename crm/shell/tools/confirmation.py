@@ -7,12 +7,12 @@ risk. Agents import this module in each monitor, so it loads the commands only w
 
 import os
 import sys
-lazy import shlex
 lazy from collections.abc import Callable, Sequence
 lazy from typing import Final
 
 from crm.shell.tools import exits
 from crm.shell.tools.command import Failure, Given, Row
+lazy from agents.common.foreign_text import command_line
 lazy from agents.common.secrecy import covered
 lazy from crm.admin.commands import risks
 lazy from crm.admin.commands.command import Author, Command, Edit
@@ -87,7 +87,7 @@ def _consent(given: Given, found: Review, codes: frozenset[str]) -> frozenset[st
 
 
 def _advise(text: str, line: Sequence[str], lacking: Sequence[risks.Risk]) -> str:
-    again = covered(shlex.join((*line, *risks.options_for(lacking))))
+    again = covered(command_line((*line, *risks.options_for(lacking))))
     return "\n  ".join((text, *risks.advice(lacking, again)))
 
 

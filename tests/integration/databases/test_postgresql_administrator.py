@@ -58,6 +58,7 @@ def test_unlogged_tables_and_lowered_limits_survive_adoption_and_restart():
         n1.promote()
         pair.whole()
         assert n1.sql("TABLE u") == "7"
+        pair.until(lambda: '"unlogged":true' in n1.attributes.get("db-sight", ""))
         assert [n1.sql(f"SHOW {name}") for name in LIMITS] == ["30", "4", "30", "4", "4"]
 
         # After a crash a recovery is needed, which keeps the former limit. A standby follows a higher one by itself.

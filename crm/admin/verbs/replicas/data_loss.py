@@ -5,23 +5,16 @@ primary, only a standby that is known to follow is safe. Without a primary, the 
 """
 
 import re
-import time
-from collections.abc import Callable, Iterable
-from copy import deepcopy
+from collections.abc import Iterable
 from typing import Final, Protocol
 
 from lxml.etree import _Element
 
-from crm.admin.verbs.documents import DocumentTarget
-from crm.admin.verbs.problems import UNSAFE, VerbError
 from crm.admin.verbs.resources import state_in
-from crm.admin.verbs.target import Target, read
-from crm.policy.forecast import until_idle
 from crm.policy.model import Clone, ClusterState, Node, Primitive
 from crm.policy.replicas import copies, drbd_bans, holds, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.records import Progress
-from crm.policy.schedule import schedule
 
 _PROMOTED: Final = re.compile(r"-> Promoted (\S+)$|-> (\S+) Promoted$")
 """Pattern for the node on which a step promotes an instance. Several kinds of steps do this: Promote, Move..."""
@@ -37,19 +30,6 @@ class Step(Protocol):
 
     @property
     def where(self) -> str: ...
-
-
-def careful[T](
-    target: Target, verb: Callable[[Target], T], *, force: bool = False, trial: Callable[[Target], object] | None = None
-) -> T:
-    """Run a verb. Raise VerbError (unsafe) instead if the change would lose data of a standby, unless forced.
-
-    `trial`: does the same to a document, for verbs that need a running cluster.
-    """
-    live = not isinstance(target, DocumentTarget)
-    if live and not force and (lost := lost_by(read(target), trial or verb)):
-        raise VerbError(UNSAFE, f"{lost} Nothing was changed; --force does it all the same", subject="data")
-    return verb(target)
 
 
 def replicated(cib: _Element) -> list[Copies]:
@@ -119,32 +99,6 @@ def _promotable_on(state: ClusterState, device: str) -> set[str]:
 def _device(state: ClusterState, leaf: Primitive) -> str:
     """Return a name of the data that stays the same when their resource is renamed."""
     return state.operations.parameters(leaf, None).get("drbd_resource", leaf.config_id)
-
-
-def lost_by(cib: _Element, verb: Callable[[DocumentTarget], object]) -> str:
-    """Return a sentence for each standby that lacks data and would replace its primary, else an empty text."""
-    if not is_possible(cib):
-        return ""
-    changed = deepcopy(cib)
-    verb(DocumentTarget(changed, check=False))
-    now = int(time.time())
-    first = schedule(changed, now)
-    changes = [each for step in (first, *until_idle(changed, first, now)) for each in step.summary.changes]
-    return of(cib, [_Change(each.resource.id, each.details.strip()) for each in changes])
-
-
-class _Change:
-    def __init__(self, what: str, where: str) -> None:
-        self.what = what
-        self.where = where
-
-
-def of(base: _Element, steps: Iterable[Step]) -> str:
-    """Return a sentence for each standby that lacks data and is promoted by these steps, else an empty text.
-
-    `base`: the CIB before the change.
-    """
-    return " ".join(filter(None, (of_promotion(data, node) for data, node in promotions(base, steps))))
 
 
 def promotions(base: _Element, steps: Iterable[Step]) -> list[tuple[Copies, Node]]:

@@ -6,12 +6,15 @@ from pathlib import Path
 import pytest
 
 from crm.admin.commands.costs import PROBLEMS, TABLE, Client, Kind, Stance
+from crm.admin.commands.risks import RiskCode
 
 ROOT = Path(__file__).resolve().parents[5]
 
 
 def test_the_reference_shows_the_table() -> None:
-    rows = re.findall(r"^\| `([a-z-]+)`[^|]*\| (.*) \|$", (ROOT / "docs/reference/costs.md").read_text(), re.MULTILINE)
+    table, _, risks = (ROOT / "docs/reference/costs.md").read_text().partition("\n## Risks that need their name")
+    assert all(f"\n| `{code}` |" in risks for code in RiskCode)
+    rows = re.findall(r"^\| `([a-z-]+)`[^|]*\| (.*) \|$", table, re.MULTILINE)
     assert {kind: tuple(row.split(" | ")) for kind, row in rows} == {kind: TABLE[kind] for kind in Kind}
 
 

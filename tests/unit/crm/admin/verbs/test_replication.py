@@ -6,15 +6,19 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from lxml import etree
 
+from crm.admin.commands.command import Edit
+from crm.admin.commands.costs import NAMED, UNNAMED, Refused, sentences
 from crm.admin.verbs.constraints.moves import ban, move
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.nodes import standby
-from crm.admin.verbs.problems import UNSAFE, VerbError
+from crm.admin.verbs.problems import UNSAFE
 from crm.admin.verbs.replicas import data_loss, replication
 from crm.admin.verbs.replicas.replication import Progress
 from crm.admin.verbs.resources import state_in
 from crm.cib import xml
 from crm.forecast.review import plan
+from crm.forecast.review.apply import apply
+from crm.forecast.review.command import Review
 
 if TYPE_CHECKING:
     from crm.admin.verbs.target import Target
@@ -142,7 +146,7 @@ def test_a_switch_to_a_disconnected_node_would_lose_data(how: str) -> None:
             move(DocumentTarget(after, check=False), "datas", "n2", promoted=True)
         found = plan.of(before, after)
         assert found is not None and any("-> Promoted n2" in line for line in found.lines)
-        text = data_loss.of(before, found.steps)
+        text = sentences(Review(before, after).costs(NAMED))
         assert ("datas: n2 is not connected" in text and "If it replaces n1" in text) is loses, text
 
 
@@ -178,11 +182,11 @@ VERBS: dict[str, Callable[[Target], object]] = {
 def test_no_client_loses_data_without_being_asked(verb: Callable[[Target], object]) -> None:
     before = cib("ocf:linbit:drbd", {"master-data": "10000"}, {"master-data": "1000"})
     text = etree.tostring(before)
-    with pytest.raises(VerbError, match=r"datas: n2 is not connected .* --force") as refused:
-        data_loss.careful(Live(before), verb)
+    with pytest.raises(Refused, match=r"datas: n2 is not connected .* replica-behind") as refused:
+        apply(Edit(verb), Live(before), UNNAMED)
     assert refused.value.code == UNSAFE
     assert etree.tostring(before) == text
-    data_loss.careful(Live(before), verb, force=True)
+    apply(Edit(verb), Live(before), UNNAMED | {"replica-behind"})
     assert etree.tostring(before) != text
 
 
@@ -190,14 +194,8 @@ def test_no_client_loses_data_without_being_asked(verb: Callable[[Target], objec
 def test_a_switch_to_a_standby_with_all_data_needs_no_question(verb: Callable[[Target], object]) -> None:
     before = cib("ocf:linbit:drbd", {"master-data": "10000"}, {"master-data": "10000"})
     text = etree.tostring(before)
-    data_loss.careful(Live(before), verb)
+    apply(Edit(verb), Live(before), UNNAMED)
     assert etree.tostring(before) != text
-
-
-def test_a_change_of_a_file_moves_nothing() -> None:
-    before = cib("ocf:linbit:drbd", {"master-data": "10000"}, {"master-data": "1000"})
-    data_loss.careful(DocumentTarget(before, check=False), VERBS["standby"])
-    assert before.find(".//nodes//nvpair[@name='standby']") is not None
 
 
 def test_a_stop_of_the_standby_loses_nothing() -> None:
@@ -205,4 +203,4 @@ def test_a_stop_of_the_standby_loses_nothing() -> None:
     after = etree.fromstring(etree.tostring(before))
     standby(DocumentTarget(after, check=False), "n2")
     found = plan.of(before, after)
-    assert found is not None and data_loss.of(before, found.steps) == ""
+    assert found is not None and not data_loss.promotions(before, found.steps)

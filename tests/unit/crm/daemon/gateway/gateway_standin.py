@@ -49,6 +49,8 @@ class Node:
         self.log = folder / "gateway.log"
         self.warns: list[dict[str, str]] = []
         """Warnings in the answer to each change."""
+        self.other_release = "0.7.0"
+        """The release that n2 has last run."""
         self.on_wait: Callable[[Any], object] = lambda document: None
         """What happens to the document while a client waits for the cluster."""
         self._own = Authorities(self.ring).issue("n1", Role.GATEWAY).text()
@@ -135,7 +137,7 @@ class Node:
             return target.call(call.method, **call.params)
 
         async def status(call: Call) -> Any:
-            nodes = [{"name": "n1", "id": 1, "state": "online", "member": True, "crm": True}]
+            nodes = [{"name": "n1", "id": "1", "state": "online", "member": True, "crm": True}]
             return {
                 "node": "n1",
                 "cluster": "test",
@@ -143,7 +145,7 @@ class Node:
                 "quorum": {"quorate": True, "reason": "1 of 1 votes"},
                 "nodes": nodes,
                 "releases": {"n1": "0.7.0"},
-                "last_releases": {"n2": "0.6.0"},
+                "last_releases": {"n2": self.other_release},
             }
 
         async def wait(call: Call) -> Any:
@@ -156,7 +158,9 @@ class Node:
         async def start(call: Call) -> Any:
             return {"node": "n1", "host": "127.0.0.1", "port": self.port, "credentials": self._own}
 
-        methods = dict.fromkeys(("cib.query", "cib.apply", "attribute.query", "attribute.update"), on_document)
+        methods = dict.fromkeys(
+            ("cib.query", "cib.check", "cib.apply", "attribute.query", "attribute.update"), on_document
+        )
         methods |= {"status": status, "wait": wait, "events.query": events, GATEWAY_START: start}
         for name, handler in (methods | self.own_methods()).items():
             server.method(name, handler)

@@ -9,7 +9,7 @@ import io
 import re
 import sys
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
 from functools import cache
@@ -29,6 +29,7 @@ from crm.admin.commands import nodes, resources
 from crm.admin.commands.cluster import BeginMaintenance, ChangeTicket
 from crm.admin.commands.command import Command
 from crm.admin.commands.costs import Client, Kind, Stance
+from crm.admin.commands.risks import codes_of
 from crm.admin.commands.values import Configure
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
@@ -159,6 +160,7 @@ class Site(Node):
         self.document[:] = list(cib)
         self.document.attrib.update(cib.attrib)
         self.requests = []
+        self.other_release = "0.6.0" if state == "edited" else "0.7.0"
         self.rules = Rules(two_node=True, wait_for_all=True) if state == "edited" else Rules()
 
     def effect(self) -> tuple[object, ...]:
@@ -270,23 +272,25 @@ def typed(site: Site, line: str, answer: str | None) -> tuple[bool, str]:
     return code == 0, output.getvalue()
 
 
-def send(site: Site, client: Client, shared: Shared, *, agrees: bool = True) -> tuple[bool, str]:
+def send(
+    site: Site, client: Client, shared: Shared, *, agrees: bool = True, accept: Sequence[str] = ()
+) -> tuple[bool, str]:
     """Send a command through a client. Return whether it succeeded, and what the user was told."""
-    answer = "y" if agrees else "n"
+    answer, options = "y" if agrees else "n", "".join(f" --accept {each}" for each in accept)
     if client in (Client.SHELL, Client.SHELL_IN_SCRIPT):
-        return typed(site, f"crm {shared.words}", answer if client is Client.SHELL else None)
+        return typed(site, f"crm {shared.words}{options}", answer if client is Client.SHELL else None)
     if client in (Client.TOOL, Client.TOOL_IN_SCRIPT):
-        return typed(site, shared.tool, answer if client is Client.TOOL else None)
+        return typed(site, shared.tool + options, answer if client is Client.TOOL else None)
     try:
         if client is Client.CAREFUL_API:
             with network.Cluster(site.host, site.certificate, careful=True) as cluster:
-                return True, " ".join(each.message for each in shared.call(cluster) or ())
+                return True, " ".join(each.message for each in shared.call(cluster.accepting(*accept)) or ())
         with Cluster(str(site.folder)) as target:
             button = understand(shared.words)
             page = PlanPage(pages(), button, "").parts(
                 SimpleNamespace(may_change=True, writes=None, status=SimpleNamespace(standbys=())), target
             )["plan"]
-            button.run(target, "alice", lose=agrees)
+            button.run(target, "alice", lose=agrees, accept=accept)
             return True, html.unescape(page)
     except ApiError as error:
         return False, error.message
@@ -315,9 +319,11 @@ def test_all_clients_agree(site: Site, state: str, shared: Shared, monkeypatch: 
     with Cluster(str(site.folder)) as target:
         found = review(shared.value, target)
         found.costs()  # Some of them need the connection.
-    previewed, _ = typed(site, f"crm --preview {shared.words}", None)
+    accept = codes_of(found.risks())  # test_named_risks.py has the refusals.
+    words = shared.words + "".join(f" --accept {each}" for each in accept)
+    previewed, _ = typed(site, f"crm --preview {words}", None)
     assert site.effect() == untouched
-    done, told = typed(site, f"crm --force {shared.words}", None)
+    done, told = typed(site, f"crm --force {words}", None)
     assert done, told
     assert all(each.text in told for each in found.costs(Client.SHELL_IN_SCRIPT.kinds(Stance.REFUSES)))
     changed = site.effect()
@@ -325,9 +331,9 @@ def test_all_clients_agree(site: Site, state: str, shared: Shared, monkeypatch: 
         site.begin(state)
         refused = found.costs(client.kinds(Stance.REFUSES))
         if found.costs(client.kinds(Stance.ASKS)):
-            assert not send(site, client, shared, agrees=False)[0], client
+            assert not send(site, client, shared, agrees=False, accept=accept)[0], client
             assert site.effect() == untouched, client
-        done, told = send(site, client, shared)
+        done, told = send(site, client, shared, accept=accept)
         assert done == (not refused), (client, told)
         assert site.effect() == (untouched if refused else changed), client
         for each in refused or found.costs(client.kinds(Stance.WARNS, Stance.ASKS)):
