@@ -331,6 +331,12 @@ RESOURCE_META: Final = _table(
     Option(SETTINGS_TEST, TEXT, "", "A command that tests the settings of a unit or a database on each node, as root."),
     Option("accepted-conditions", TEXT, "", "Codes of unmet conditions that are no finding, such as `nodes-differ`."),
     Option(
+        "left-out",
+        TEXT,
+        "",
+        "Places, units and cron files that do not follow the service. `crm protect --leave` writes it.",
+    ),
+    Option(
         "failure-expiry",
         one_of("together", "each", ignore_case=True),
         "together",
