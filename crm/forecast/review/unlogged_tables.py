@@ -4,6 +4,7 @@ from collections.abc import Callable, Iterable, Iterator
 
 from lxml.etree import _Element
 
+from agents.common import known_agents
 from agents.common.ipc.errors import ApiError
 from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.verbs.replicas import data_loss
@@ -14,7 +15,7 @@ lazy from crm.admin.verbs.replicas import databases
 
 def emptied(cib: _Element, steps: Callable[[], Iterable[data_loss.Step]], cluster: Target) -> Iterator[Risk]:
     """Yield the risks. `steps` is only called if a primary has such rows, because a plan takes time."""
-    if cib.find("configuration/resources//*[@type='PostgreSQL']") is None:
+    if cib.find(f"configuration/resources//*[@type='{known_agents.POSTGRESQL.type}']") is None:
         return
     for data in (each for each in data_loss.replicated(cib) if each.agent == records.POSTGRESQL):
         try:

@@ -31,10 +31,10 @@ from crm.shell.lab.provider.server import DIALECTS
 HERE = Path(__file__).resolve().parent
 INTERVAL_S = 0.25
 LIMIT_S = float(os.environ.get("VIGIL_LIMIT_S", "300"))
-# This is what apt does on a server. The page says which node has served it.
-INSTALLED = """
+# This is what apt does on a server. The page says which node has served it, although both have the same files.
+INSTALLED = r"""
 until systemctl stop vigild 2> /dev/null; do sleep 0.2; done
-hostname > /var/www/html/index.html
+sed -i 's|^\tlocation / {|\tlocation = / { return 200 "$hostname\\n"; }\n&|' /etc/nginx/sites-available/default
 systemctl enable --now nginx
 """
 

@@ -33,7 +33,7 @@ NAMES_AGENTS = {
     "workflows/migration/keepalived/": "reads back what the import has written",
     "policy/agent_values/setters.py": "computes attributes from each agent's own parameters",
     "policy/resources/bundle.py": "writes the resources of a bundle",
-    "config/releases.py": "what the agents of each earlier release knew",
+    "config/releases.py": "the parameters that 0.6.0 does not know",
     "health/self_check/drbd_handlers.py": _ONLY_A_WORD,
     "workflows/migration/exporting/": "translates agents for Pacemaker",
     "workflows/migration/importing/": "writes resources",
@@ -42,6 +42,9 @@ NAMES_AGENTS = {
     "simulator/": "has made-up agents",
     "health/status/notices.py": "the notice that VRRP is still on",
     "health/status/routes.py": "reads the attributes of the two agents for routes",
+    "workflows/protect/request.py": _ONLY_A_WORD,
+    "workflows/protect/folders/request.py": _ONLY_A_WORD,
+    "workflows/protect/guests/request.py": _ONLY_A_WORD,
     "workflows/protect/wizards.py": "some wizards have the names of agents",
     "workflows/wizards/": "some wizards have the names of agents",
 }

@@ -14,6 +14,7 @@ from test_state import application, made
 from agents.checks.check import Result
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.ipc import errors
+from agents.common.process import waiting
 from agents.services.units import state_folders
 from agents.services.units.writes.ledger import UNKNOWN_USER, Written
 from crm.admin.commands.costs import Client, Kind, Stance, sentences
@@ -211,7 +212,7 @@ class Busy(Live):
 def test_a_drill_waits_for_the_checks_of_busy_nodes(monkeypatch, check_s, patience_s, said):
     state, busy = state_in(cib := cluster()), Busy(cib, check_s, n1=WROTE, n2=CLEAN)
     monkeypatch.setattr(written, "state_of", lambda _: state)
-    for module in (written, written.catching_up):
+    for module in (written, waiting):
         monkeypatch.setattr(module, "time", SimpleNamespace(monotonic=lambda: busy.now_s, sleep=lambda _: None))
     (failure,), _ = written.judge(busy, DrilledService.of(state, "shop"), "n1", ["n2"], patience_s)
     assert said in failure

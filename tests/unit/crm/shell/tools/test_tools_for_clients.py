@@ -59,7 +59,12 @@ def test_counting_works_with_the_option_of_pacemaker_3(bench: Bench) -> None:
 
 
 def test_the_shell_finds_nodes_as_the_tools_do(bench: Bench) -> None:
-    for line in ("resource move d1 N2 forever", "node attribute N2 set rack 7", "maintenance on N2", "maintenance off N2"):
+    for line in (
+        "resource move d1 N2 forever",
+        "node attribute N2 set rack 7",
+        "maintenance on N2",
+        "maintenance off N2",
+    ):
         assert start(line.split()) == 0, line
     assert bench.find("//rsc_location")[0]["node"] == "n2"
     assert [pair["value"] for pair in bench.find("//node[@uname='n2']//nvpair")] == ["7"]
