@@ -56,6 +56,15 @@ def site() -> Iterator[Site]:
         yield made
 
 
+@pytest.fixture(autouse=True)
+def no_leftovers(site: Site) -> Iterator[None]:
+    """End the units that a test has given back. The next test would find them as companions with the same program."""
+    yield
+    each = 'u=${file##*/}; test -e "$file.d/' + guard.START + '" || systemctl -q disable --now "$u"'
+    for node in site.lab.nodes:
+        site.sh(node, f"for file in $(grep -ls http.server /etc/systemd/system/*.service); do {each}; done")
+
+
 def test_a_running_unit_goes_to_the_cluster_and_back_without_a_restart(site: Site) -> None:
     site.install("shop.service", f"[Service]\nExecStart={SERVER} 8080\nRestart=always\nTimeoutStopSec=3min\n{AT_BOOT}")
     site.sh("n1", "systemctl enable shop")
