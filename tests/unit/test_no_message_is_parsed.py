@@ -11,11 +11,6 @@ from pathlib import Path
 import pytest
 
 ROOT = Path(__file__).resolve().parents[2]
-OLDER_MEMBERS = {
-    "agents/checks/problem.py of",
-    "agents/keeper/cluster.py _details_of_older_daemon",
-}
-"""Fallbacks for a member that sends only the sentence."""
 STORED = {"crm/core/events/words.py _devices_of_older_event", "crm/core/events/words.py is_confirmation"}
 """Fallbacks for a stored record that has only the sentence."""
 OTHER_PROGRAMS = (
@@ -130,7 +125,7 @@ def readers(sources):
 def test_only_the_named_functions_read_a_message():
     paths = (each for top in ("agents", "crm", "fencing", "messaging") for each in sorted((ROOT / top).rglob("*.py")))
     found = readers({str(each.relative_to(ROOT)): each.read_text(encoding="utf-8") for each in paths})
-    assert {each for each in found if not each.startswith((*OTHER_PROGRAMS, *NO_MESSAGES))} <= OLDER_MEMBERS | STORED
+    assert {each for each in found if not each.startswith((*OTHER_PROGRAMS, *NO_MESSAGES))} <= STORED
 
 
 def test_no_explanation_is_searched_for_a_word():

@@ -17,6 +17,7 @@ from lxml.etree import _Element
 
 from agents.checks.check import Topic
 from agents.common.foreign_text import command_line
+from agents.common.formats import mirror_attributes
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered
 from agents.storage.drbd.facts import Order
@@ -265,7 +266,7 @@ def _line(wish: ProtectRequest, data: DataRequest, leave: LeaveRequest, *more: s
 
 def _with_options(risk: Risk, wish: ProtectRequest) -> Risk:
     """Keep the address and the checks in the command that a store needs instead."""
-    if risk.code is not RiskCode.STORE_IN_MIRROR or not risk.safe.startswith("crm protect"):
+    if risk.code is not RiskCode.STORE_IN_MIRROR or risk.safe == mirror_attributes.STORE_GUIDE:
         return risk
     options = command_line(replace(wish, folders=FolderRequest()).words)
     return replace(risk, safe=covered(f"{risk.safe} {options}".rstrip()))

@@ -7,6 +7,7 @@ import pytest
 from lxml import etree
 from typer.testing import CliRunner, Result
 
+from crm.api.status_answer import FenceRequest
 from crm.shell.commands import fencing
 from crm.shell.session import LiveSession
 from crm.shell.shell import Shell
@@ -97,10 +98,14 @@ def test_an_entry_of_the_history_is_a_sentence() -> None:
         "ended": 3,
     }
 
-    done = fencing.sentence({**entry, "outcome": "done", "device": "pdu", "by": "n1"})
-    failed = fencing.sentence({**entry, "outcome": "failed", "device": "", "by": "", "text": "no route"})
+    done = fencing.sentence(FenceRequest.decode({**entry, "outcome": "done", "device": "pdu", "by": "n1"}))
+    failed = fencing.sentence(
+        FenceRequest.decode({**entry, "outcome": "failed", "device": "", "by": "", "text": "no route"})
+    )
 
     assert done.endswith("n2 reboot ok by pdu on n1 in 3 s, because it is lost")
-    by_hand = fencing.sentence({**entry, "outcome": "done", "device": "", "text": "n2 is off on the word of root"})
+    by_hand = fencing.sentence(
+        FenceRequest.decode({**entry, "outcome": "done", "device": "", "text": "n2 is off on the word of root"})
+    )
     assert by_hand.endswith("because it is lost: n2 is off on the word of root")
     assert failed.endswith("n2 reboot error in 3 s, because it is lost: no route")

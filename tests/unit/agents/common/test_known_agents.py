@@ -23,7 +23,6 @@ _ONLY_A_WORD = "the same word, as a label or as the name of something else"
 NAMES_AGENTS = {
     "cib/operations.py": _ONLY_A_WORD,
     "cib/ownership.py": "VirtualDomain's own parameters autoset_utilization_*",
-    "console/forms/": _ONLY_A_WORD,
     "console/agent_choices.py": "the agents that the console offers first",
     "daemon/executor/containers.py": "repairs the stop of ocf:heartbeat:podman",
     "daemon/node/member_facts.py": _ONLY_A_WORD,
@@ -33,7 +32,6 @@ NAMES_AGENTS = {
     "workflows/migration/keepalived/": "reads back what the import has written",
     "policy/agent_values/setters.py": "computes attributes from each agent's own parameters",
     "policy/resources/bundle.py": "writes the resources of a bundle",
-    "config/releases.py": "the parameters that 0.6.0 does not know",
     "health/self_check/drbd_handlers.py": _ONLY_A_WORD,
     "workflows/migration/exporting/": "translates agents for Pacemaker",
     "workflows/migration/importing/": "writes resources",

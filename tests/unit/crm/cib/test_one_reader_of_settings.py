@@ -17,6 +17,7 @@ ALLOWED = {
     "crm/cib/settings.py": "the reader",
     "crm/cib/nvsets.py": "the reader's sets",
     "agents/keeper/cluster.py": "it writes its record, and agents may not import crm.cib",
+    "agents/databases/lag_agent.py": "it writes its verdicts, and agents may not import crm.cib",
     "agents/network/cloud/cluster.py": "it reads the provider's fence device, and agents may not import crm.cib",
     "fencing/checks.py": "it checks each written pair, and may not import crm",
     "crm/cib/validation/checks.py": "it checks each written pair",

@@ -4,6 +4,7 @@ from ipaddress import ip_network
 
 import pytest
 
+from crm.api.status_answer import FenceRequest
 from crm.console.advice import Offer, advice
 from crm.console.pages.availability import WIDTH, bars
 from crm.console.proxies import browser_address
@@ -11,7 +12,7 @@ from crm.daemon.auth.console_certificate import RENEW_S, Kept
 from crm.health.availability import from_events as report
 from crm.health.remedy import Step
 from crm.health.status.headline import headline
-from crm.health.status.model import Cause, ClusterStatus, Fencing, NodeStatus, ResourceStatus, State
+from crm.health.status.model import Cause, ClusterStatus, NodeStatus, ResourceStatus, State
 
 
 @pytest.mark.parametrize(
@@ -54,7 +55,7 @@ def test_an_earlier_loss_of_a_node_is_not_the_beginning_of_an_outage(state: str,
         *("c", "n1", True, "n1", True, "", "", "0", "", 2000),
         nodes=(NodeStatus("n2", "2", "", state),),
         resources=(ResourceStatus("web", "primitive", "ocf:x:Y", State.STOPPED, since=stopped),),
-        fencing=(Fencing("n2", "off", "done", "", "power", "", 1000, 1002),),
+        fencing=(FenceRequest("n2", "off", "done", "", "power", "", 1000, 1002),),
         causes=(Cause("web", nodes=("n2",)),),
     )
     assert headline(status).since == since

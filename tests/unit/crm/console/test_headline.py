@@ -2,6 +2,7 @@
 
 from dataclasses import replace
 
+from crm.api.status_answer import FenceRequest
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.row import Level
@@ -15,7 +16,6 @@ from crm.health.status.model import (
     ClusterStatus,
     FailCount,
     Failure,
-    Fencing,
     NodeStatus,
     ResourceStatus,
     State,
@@ -54,7 +54,7 @@ def test_a_service_that_is_down_has_time_reason_and_command() -> None:
         nodes=(NODES[0], replace(NODES[1], state="offline")),
         failures=(Failure("web", "n1", "start", 0, 1, "error", "port 80 is in use", 940, hint="Free the port"),),
         fail_counts=(FailCount("web", "n1", "INFINITY", "", True),),
-        fencing=(Fencing("n2", "off", "done", "peer is unexpectedly down", "power", "", 930, 931),),
+        fencing=(FenceRequest("n2", "off", "done", "peer is unexpectedly down", "power", "", 930, 931),),
         causes=(Cause("web", nodes=("n2",)),),
     )
     found = headline(status)
@@ -143,14 +143,14 @@ def test_a_lost_node_is_a_warning_while_everything_runs() -> None:
     status = cluster(
         service("web", State.STARTED, "n1"),
         nodes=(NODES[0], replace(NODES[1], state="offline")),
-        fencing=(Fencing("n2", "off", "done", "peer is unexpectedly down", "power", "", 930, 931),),
+        fencing=(FenceRequest("n2", "off", "done", "peer is unexpectedly down", "power", "", 930, 931),),
     )
     found = headline(status)
     assert (found.health, found.reason) == (Health.WARNING, "n2 is offline: it fell silent and was fenced")
 
 
 def test_a_manual_confirmation_is_not_shown_as_fencing() -> None:
-    said = Fencing("n2", "off", "done", "peer is unexpectedly down", "", "n2 is off on the word of root", 930, 931)
+    said = FenceRequest("n2", "off", "done", "peer is unexpectedly down", "", "n2 is off on the word of root", 930, 931)
     nodes = (NODES[0], replace(NODES[1], state="offline"))
     found = headline(cluster(service("web", State.STARTED, "n1"), nodes=nodes, fencing=(said,)))
     assert found.reason == "n2 is offline: somebody has confirmed that it is off"

@@ -7,6 +7,7 @@ import pytest
 
 from crm.admin.commands.nodes import ConfirmOff
 from crm.admin.verbs.documents import DocumentTarget
+from crm.api.status_answer import FenceRequest
 from crm.cib import xml
 from crm.console.advice import advice
 from crm.console.commands import understand
@@ -20,7 +21,7 @@ from crm.console.pages.overview import LATELY_S, Overview, explained, lately, or
 from crm.console.pages.resource import alike
 from crm.console.plain_events import sentence
 from crm.health.remedy import Step
-from crm.health.status.model import ClusterStatus, Failure, Fencing, NodeStatus, ResourceStatus, State
+from crm.health.status.model import ClusterStatus, Failure, NodeStatus, ResourceStatus, State
 
 
 def record(event: str, **more: Any) -> dict[str, Any]:
@@ -128,8 +129,8 @@ def test_a_resource_stopped_on_purpose_can_be_started_on_the_overview() -> None:
 
 
 def test_a_healthy_cluster_shows_recently_fenced_nodes() -> None:
-    events = [Fencing("n2", "reboot", "done", "peer is gone", "power", "", at, at + 1) for at in (900, 950)]
-    events.append(Fencing("n3", "reboot", "failed", "peer is gone", "power", "", 900, 901))
+    events = [FenceRequest("n2", "reboot", "done", "peer is gone", "power", "", at, at + 1) for at in (900, 950)]
+    events.append(FenceRequest("n3", "reboot", "failed", "peer is gone", "power", "", 900, 901))
     found = replace(status(group(State.STARTED)), fencing=tuple(events))
     assert [(each.target, each.ended) for each in lately(found)] == [("n2", 951)]
     assert not lately(replace(found, now=951 + LATELY_S))

@@ -1,30 +1,29 @@
 """A fencing explains only the absence that it belongs to, at every member."""
 
 from collections.abc import Awaitable, Callable
-from dataclasses import replace
 
 import pytest
 from test_fence_members import Cluster, cib, play
 
+from crm.api.status_answer import FenceRequest
 from crm.core.controller.status import NodeState
 from crm.core.events import words
 from crm.health import absence
-from crm.health.absence import Fencing
 from crm.health.status.model import ClusterStatus, NodeStatus
 from crm.health.status.verdict import why_absent
 
 FENCED, CONFIRMED = "n2 is offline: it was fenced", "n2 is offline: somebody has confirmed that it is off"
 UNEXPLAINED = "n2 is offline"
-DONE = Fencing("n2", "off", "done", "test", "power", "", 930, 931)
+DONE = FenceRequest("n2", "off", "done", "test", "power", "", 930, 931)
 
 
-def sentence(history: list[Fencing], node: str = "n2", state: str = "offline") -> str:
+def sentence(history: list[FenceRequest], node: str = "n2", state: str = "offline") -> str:
     status = ClusterStatus("c", "n1", True, "n1", True, "", "", "", "", 0, fencing=tuple(history))
     return why_absent(status, NodeStatus(node, node, "", state))
 
 
-def history(cluster: Cluster, member: int = 1) -> list[Fencing]:
-    return absence.read_history(cluster.fencing[member].history())
+def history(cluster: Cluster, member: int = 1) -> list[FenceRequest]:
+    return list(map(FenceRequest.decode, cluster.fencing[member].history()))
 
 
 async def take(cluster: Cluster, step: str) -> None:
@@ -93,8 +92,8 @@ def test_a_node_that_has_to_be_fenced_again_is_not_called_fenced() -> None:
 
 
 def test_the_failures_of_an_earlier_absence_do_not_count() -> None:
-    failed = replace(DONE, outcome="failed")
-    assert absence.requests_for([replace(failed, outdated=True), failed], "n2") == [failed]
+    failed = DONE.changed(outcome="failed")
+    assert absence.requests_for([failed.changed(outdated=True), failed], "n2") == [failed]
 
 
 def test_the_event_of_a_confirmation_does_not_say_fenced() -> None:

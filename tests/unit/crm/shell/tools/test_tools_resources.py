@@ -11,6 +11,7 @@ from tools_cib import Bench, on_a_file
 
 from crm.admin.verbs.overview.text import View, report
 from crm.admin.verbs.overview.words import fencing_sentence
+from crm.api.status_answer import FenceRequest
 from crm.cib import xml
 from crm.policy.state import unpack
 from crm.shell.tools import crm_mon, crm_resource, exits
@@ -264,7 +265,7 @@ def test_the_monitor_shows_the_requested_level_of_fencing_history(
     state = unpack(document, 1_700_000_000)
     given = parse(crm_mon.TABLE, options)
     record = {"target": "n2", "action": "off", "device": "power", "reason": "", "text": "", "began": 1, "ended": 2}
-    history = [{**record, "outcome": outcome} for outcome in ("done", "failed", "pending")]
+    history = [FenceRequest(**record, outcome=outcome) for outcome in ("done", "failed", "pending")]
     lines = report(state, crm_mon.view_of(given, crm_mon.chosen_sections(given), state), history)
     assert [line for line in lines if "Fencing" in line] == shown
     assert sum("off of n2" in line for line in lines) == len(shown)
@@ -293,7 +294,7 @@ def test_fencings_with_the_same_result_are_shown_once(bench: Bench, every_attemp
         "ended": 2,
         "outcome": "failed",
     }
-    history = [{**common, "target": target, "action": "reboot"} for target in ("n2", "n2", "n2", "n3")]
+    history = [FenceRequest(target, "reboot", **common) for target in ("n2", "n2", "n2", "n3")]
     view = View(sections=frozenset({"fencing-failed"}), every_attempt=every_attempt)
     shown = report(unpack(xml.load(bench.path), 0), view, history)
     assert len([line for line in shown if line.startswith("  * ")]) == lines
@@ -303,12 +304,12 @@ def test_the_newest_failure_is_shown_with_any_later_success(bench: Bench) -> Non
     common = {"device": "pdu", "by": "n1", "client": "", "reason": "", "began": 1, "target": "n2", "action": "reboot"}
     ends = [("failed", "no route"), ("failed", "wrong password"), ("done", "")]
     history = [
-        {**common, "outcome": outcome, "text": text, "ended": 60 * n} for n, (outcome, text) in enumerate(ends, 1)
+        FenceRequest(**common, outcome=outcome, text=text, ended=60 * n) for n, (outcome, text) in enumerate(ends, 1)
     ]
     view = View(sections=frozenset({"fencing-failed"}))
     (line,) = [each for each in report(unpack(xml.load(bench.path), 0), view, history) if each.startswith("  * ")]
     assert line.endswith(" (a later attempt succeeded)")
-    history[2] |= {"device": "", "text": "n2 is off on the word of root"}
+    history[2] = history[2].changed(device="", text="n2 is off on the word of root")
     (line,) = [each for each in report(unpack(xml.load(bench.path), 0), view, history) if each.startswith("  * ")]
     assert line.endswith(" (a person said later that it is off)"), "the device still does not work"
     (line,) = [each for each in report(unpack(xml.load(bench.path), 0), view, history[:2]) if each.startswith("  * ")]
