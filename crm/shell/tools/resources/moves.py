@@ -13,8 +13,9 @@ lazy from crm.shell.tools.cluster import Cluster
 
 
 def move(cluster: Cluster, given: Given) -> int:
-    how = {"promoted": given.has("promoted"), "force": given.has("force")}
-    return _place(cluster, given, Move(_resource(given), given.get("node"), _lifetime(given), may_stay=False, **how))
+    where = _resource(given), given.get("node"), _lifetime(given)
+    command = Move(*where, promoted=given.has("promoted"), force=given.has("force"), may_stay=False)
+    return _place(cluster, given, command)
 
 
 def ban(cluster: Cluster, given: Given) -> int:
