@@ -100,7 +100,8 @@ def site(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Site]:
         sh(lab, "n1", "systemctl start shop")
         before = made.process_of_shop("n1")
         name = ("--dns-name", NAME, *RECORDS, "--dns-server", PRIMARY, "--dns-ttl", "3", "--dns-key", str(zone.key))
-        said = lab.crm("n1", "--force", "protect", "shop", "--probe-port", "8099", *name).stdout
+        own_page = ("--leave", "/srv/shop")  # It says which node serves.
+        said = lab.crm("n1", "--force", "protect", "shop", "--probe-port", "8099", *name, *own_page).stdout
         assert "The probe port 8099 answers only on n1." in said
         assert f"{NAME} leads to n1 on all its servers (ns1.example.com, ns2.example.com)" in said
         assert "n2 gets an answer from tcp://10.77.0.1:8080." in said

@@ -142,7 +142,7 @@ def test_a_farm_keeps_its_connections_through_a_stop_and_a_power_cut(
     # A slow repair withdraws the route of n2 for a while. Each Director must know its connections before the reload.
     site.routes(N1, N2)
     nothing_broke("repair")
-    find_announcer = "pgrep --oldest -f '[R]outedAddress...keep'"  # Until their exec, its children look like it.
+    find_announcer = "pgrep --oldest -f '[R]outedAddress...run_process'"  # Until their exec, its children look like it.
     announcer = net.on("n1", find_announcer)
     net.on("n1", blocks("director-farm.md", "sh")[1])
     site.wait(lambda: "s23" in report(client)["servers"], "the new server gets no connection")
@@ -226,7 +226,7 @@ def test_a_node_withdraws_its_route_when_it_is_ill(make_site: Make) -> None:
     for roles in (("vigild", "messaging", "crm"), ("vigild", "messaging"), ("vigild", "messaging", "crm", "keeper")):
         site.wait_idle("n1")
         pids = site.pids_of("n2")
-        pids["keeper"] = [pid for pid in pids["other"] if b"RoutedAddress().keep" in _command_line(pid)]
+        pids["keeper"] = [pid for pid in pids["other"] if b"RoutedAddress().run_process" in _command_line(pid)]
         frozen = [pid for role in roles for pid in pids[role]]
         for number, hops in ((signal.SIGSTOP, (N1,)), (signal.SIGCONT, (N1, N2))):
             for pid in frozen:
