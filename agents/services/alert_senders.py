@@ -360,7 +360,8 @@ def _secret(parameters: Mapping[str, str], name: str) -> str:
         raise Wrong(f"{name} is missing; expected a file whose first line is the secret")
     try:
         # Sites have such files with stray blanks. If these counted, their alerts would end unnoticed.
-        return secret_input.read(path, first_line=True).strip()
+        # A lone CR ends the line, too. http.client would refuse it with a message that has the whole token.
+        return secret_input.read(path, first_line=True).partition("\r")[0].strip()
     except secret_input.SecretError as error:
         raise Wrong(f"{name}: {error}") from None
 

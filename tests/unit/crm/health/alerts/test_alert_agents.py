@@ -416,6 +416,14 @@ def test_webhook_posts_json_with_a_sentence_and_numbers_as_numbers(tmp_path: Pat
     assert (body["rsc"], body["rc"], body["interval"], body["cause"]) == ("web", 7, 5000, "op-n1.3f2a.9")
 
 
+def test_a_token_ends_at_a_carriage_return(tmp_path: Path) -> None:
+    (tmp_path / "token").write_bytes(b"s3cret\ra remark\n")
+    with serving(server := Hook()) as port:
+        ended = run("webhook", {**NODE, "recipient": f"http://127.0.0.1:{port}/"}, token_file=str(tmp_path / "token"))
+    assert (ended.returncode, ended.stderr) == (0, "")
+    assert [headers["Authorization"] for headers, _ in server.posts] == ["Bearer s3cret"]
+
+
 def test_webhook_tries_again_when_the_server_is_in_trouble() -> None:
     server = Hook(503)
     with serving(server) as port:
