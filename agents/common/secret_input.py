@@ -17,19 +17,19 @@ class SecretError(ValueError):
     """Raised if a secret cannot be read. The text names its source, and what was expected."""
 
 
-def read(path: str, *, first_line: bool = False) -> str:
+def read(path: str, *, first_line: bool = False, with_nul: bool = False) -> str:
     """Return the text of a file, or of standard input for '-'. A password or token is its `first_line`."""
     try:
         if path == "-":
-            return read_from(sys.stdin.buffer, "standard input", first_line=first_line)
+            return read_from(sys.stdin.buffer, "standard input", first_line=first_line, with_nul=with_nul)
         with Path(path).open("rb") as file:
-            return read_from(file, path, first_line=first_line)
+            return read_from(file, path, first_line=first_line, with_nul=with_nul)
     except OSError as error:
         raise SecretError(f"cannot read {path}: {error.strerror}") from None
 
 
-def read_from(file: BinaryIO, source: str, *, first_line: bool = False) -> str:
-    """Return the text of an open file, or its first line without the line end."""
+def read_from(file: BinaryIO, source: str, *, first_line: bool = False, with_nul: bool = False) -> str:
+    """Return the text of an open file, or its first line without the line end. `with_nul`: a NUL is no error."""
     data = (file.readline if first_line else file.read)(MAX_BYTES + 1)
     if len(data) > MAX_BYTES:
         raise SecretError(f"{source} is too large; expected a secret of at most {MAX_BYTES // 1024} KiB")
@@ -38,7 +38,7 @@ def read_from(file: BinaryIO, source: str, *, first_line: bool = False) -> str:
         text = data.decode("utf-8-sig")
     except UnicodeDecodeError:
         raise refusal from None
-    if "\0" in text:  # UTF-16 without a mark can be valid UTF-8.
+    if "\0" in text and not with_nul:  # UTF-16 without a mark can be valid UTF-8.
         raise refusal
     return text.rstrip("\r\n") if first_line else text.replace("\r\n", "\n")
 

@@ -55,10 +55,11 @@ def read(path: str) -> str:
     return decode(data, source)
 
 
-def secret(path: str, *, first_line: bool = False) -> str:
+def secret(path: str, *, first_line: bool = False, with_nul: bool = False) -> str:
     """Return the secret in a file; "" without a path. Raise ShellError."""
+    file = os.path.expanduser(path)  # noqa: PTH111 - never raises
     try:
-        return secret_input.read(os.path.expanduser(path), first_line=first_line) if path else ""  # noqa: PTH111 - never raises
+        return secret_input.read(file, first_line=first_line, with_nul=with_nul) if path else ""
     except secret_input.SecretError as error:
         raise ShellError(str(error)) from None
 

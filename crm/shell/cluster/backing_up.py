@@ -239,7 +239,8 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
 def _password(file: str, *, new: bool) -> str:
     """Return the password, from a file or from the terminal. Raise ShellError if there is neither."""
     if file:
-        return textfile.secret(file, first_line=True)
+        # A stored backup of 0.6.0 may have its password from a file in UTF-16 without a mark.
+        return textfile.secret(file, first_line=True, with_nul=not new)
     if not sys.stdin.isatty():
         raise ShellError("the backup is encrypted: name a file with its password (--password-file FILE)")
     given = getpass.getpass("Password of the backup: ")

@@ -31,6 +31,10 @@ def test_a_password_is_the_first_line_with_its_blanks(saved, encoding, end):
     assert secret_input.read(saved(f"{WORD}{end}".encode(encoding)), first_line=True) == WORD
 
 
+def test_the_password_of_a_stored_backup_may_have_a_nul(saved):
+    assert secret_input.read(saved("pw\n".encode("utf-16-le")), first_line=True, with_nul=True) == "p\0w\0"
+
+
 def test_a_key_keeps_all_its_lines(saved):
     assert secret_input.read(saved(b"\xef\xbb\xbfone\r\ntwo\r\n")) == "one\ntwo\n"
 
