@@ -8,6 +8,7 @@ whether it also runs on the other nodes.
 import os
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
@@ -42,8 +43,18 @@ def of(application: UnitSettings) -> dict[str, list[str]]:
         is_near = is_alike or unit.get("FragmentPath", "").startswith("/etc/")
         if is_near and name not in own and not is_started(name) and code.isdisjoint(_code_of(unit)):
             shipped = packages.of_unit(unit.get("FragmentPath", ""), Notes()).shipped if is_alike else ()
-            found[name] = sorted({*_named_by(unit), *shipped} - {*application.package.shipped})
+            # A monitor or a backup names the application's folders, too, and they must still follow.
+            named = (each for each in _named_by(unit) if is_alike or not _belongs_to(application, each))
+            found[name] = sorted({*_state_of(unit), *named, *shipped} - {*application.package.shipped})
     return found
+
+
+def _belongs_to(application: UnitSettings, path: str) -> bool:
+    """Return whether a folder has the name of an application, or one of its users other than root as the owner."""
+    owners = {*application.listed("User")} - {"", "root"}
+    with suppress(OSError, KeyError):
+        return Path(path).name == application.stem or Path(path).owner() in owners
+    return False
 
 
 def _running() -> list[Properties]:
@@ -64,8 +75,11 @@ def _code_of(unit: Properties) -> Iterator[str]:
     yield from (each for each in folders if not (_COMMON.fullmatch(each) or OF_MANY.fullmatch(each)))
 
 
+def _state_of(unit: Properties) -> list[str]:
+    return [f"/var/lib/{each.partition(':')[0]}" for each in unit.get("StateDirectory", "").split()]
+
+
 def _named_by(unit: Properties) -> Iterator[str]:
-    yield from (f"/var/lib/{each.partition(':')[0]}" for each in unit.get("StateDirectory", "").split())
     mentioned = Settings()
     for text in (*(line for _, line, _ in parts.commands(unit, "ExecStart")), *variables.read([unit]).values()):
         mentioned.mention(text)

@@ -11,6 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
+from itertools import pairwise
 from typing import Final
 
 from lxml.etree import _Element
@@ -261,6 +262,9 @@ def _cannot_follow(names: Sequence[str], causes: Sequence[str], safe: str, line:
 
 def _line(wish: ProtectRequest, data: DataRequest, leave: LeaveRequest, *more: str) -> str:
     """Return the typed command with further words, and without secrets."""
+    # A remedy may leave a place out again that the typed command has taken in.
+    again = {name for option, name in pairwise(more) if option == "--leave"}
+    leave = replace(leave, removed=tuple(each for each in leave.removed if each not in again))
     return covered(f"{wish.line} {command_line((*data.words, *leave.words, *more))}".rstrip())
 
 

@@ -1,5 +1,7 @@
 """Which units and cron jobs belong to an application."""
 
+from pathlib import Path
+
 import pytest
 
 from agents.checks.notes import Notes
@@ -114,6 +116,7 @@ def test_a_neighbour_shares_no_code_with_the_application(monkeypatch, tmp_path):
 
     running = (
         unit("exporter.service", "/usr/local/bin/export --texts=/var/lib/shop/texts", StateDirectory="export"),
+        unit("watch.service", f"/usr/bin/df /srv/shop {tmp_path}"),
         unit("worker.service", "/opt/shop/work /var/lib/shop/queue"),
         unit("mailer.service", "/usr/bin/mail", WorkingDirectory="/opt/shop"),
     )
@@ -121,6 +124,10 @@ def test_a_neighbour_shares_no_code_with_the_application(monkeypatch, tmp_path):
     monkeypatch.setattr(neighbours, "run", lambda _, verb, *more: "\n".join(running) if verb == "show" else "a.service")
     shown = {"Id": "shop.service", "ExecStart": "{ path=/opt/shop/serve ; argv[]=serve ; ignore_errors=no }"}
     found = neighbours.of(UnitSettings(Unit("shop.service"), [shown], Notes(), lambda _: False))
-    assert list(found) == ["exporter.service"] and {"/var/lib/export", "/var/lib/shop/texts"} <= {
+    assert "/srv/shop" not in found["watch.service"] and str(tmp_path) in found["watch.service"]
+    monkeypatch.setattr(Path, "owner", lambda _: "seller")
+    own = neighbours.of(UnitSettings(Unit("shop.service"), [shown | {"User": "seller"}], Notes(), lambda _: False))
+    assert str(tmp_path) not in own["watch.service"]
+    assert list(found) == ["exporter.service", "watch.service"] and {"/var/lib/export", "/var/lib/shop/texts"} <= {
         *found["exporter.service"]
     }

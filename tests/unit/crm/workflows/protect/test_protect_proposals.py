@@ -89,6 +89,15 @@ def test_what_is_left_out_stays_so_until_that_is_withdrawn(name):
     assert absent in nodes.propose(no_leave=[name]).line and "left-out" not in nodes.edit.text()
 
 
+def test_a_refusal_does_not_take_a_place_in_and_leave_it_out_in_one_command():
+    nodes = with_state()
+    nodes.propose(leave=["/srv/shop"])
+    fail_over_without_the_data(nodes)
+    with pytest.raises(WizardError, match="/srv/shop cannot follow") as refused:
+        nodes.propose(no_leave=["/srv/shop"])
+    assert refused.value.problems[-1].endswith(f"--ip {IP} --leave /srv/shop")
+
+
 def test_a_folder_that_is_no_longer_copied_does_not_return_until_it_is_named():
     nodes = with_state()
     nodes.propose()
