@@ -42,9 +42,10 @@ def add_unit(hosts: Hosts, name: str, *lines: str) -> None:
 
 def left_behind(hosts: Hosts, service: str) -> dict[str, str]:
     """Return the remedy of each place. The preview of a move has the node look again."""
-    warning = hosts.sh("n1", f"crm --preview resource move {service} {hosts.other(hosts.place(service))} 2>&1")
+    preview = hosts.crm("n1", "--preview", "resource", "move", service, hosts.other(hosts.place(service)), check=False)
     found = {each["item"]: each["remedy"] for each in findings(hosts, (service,), "state-left-behind")}
-    return {place: remedy for place, remedy in found.items() if place in warning}
+    assert preview.returncode == bool(found), preview.stderr
+    return {place: remedy for place, remedy in found.items() if place in preview.stderr}
 
 
 @pytest.mark.parametrize("name", ["run", "kept"])

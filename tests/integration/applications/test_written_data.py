@@ -156,7 +156,7 @@ def test_flows_in_a_file_with_the_name_of_the_host_are_a_finding_until_it_has_a_
     stranger.store(hosts, "old")
     hosts.sh("n1", "systemctl restart old-red")  # From now on, it only reads its flows.
     assert f"{folder}/flows_n1.json has the name" in hosts.sh("n1", "crm --force protect old-red")
-    assert f"{folder}/flows_n1.json" in hosts.sh("n1", "crm --preview resource move old-red n2 2>&1")
+    assert f"{folder}/flows_n1.json" in hosts.sh("n1", "crm --preview resource move old-red n2", 1)
 
     fix = """sed -i 's/^module.exports = {/& flowFile: "flows.json",/' settings.js; mv flows_n1.json flows.json"""
     hosts.sh("n1", f"cd {folder}; {fix}; mv flows_n1_cred.json flows_cred.json; systemctl restart old-red")

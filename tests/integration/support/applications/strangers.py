@@ -57,11 +57,12 @@ class Stranger:
         hosts.sh("n1", f"crm --force protect {self.service} --accept store-in-mirror")
 
     def follow_remedies(self, hosts: Hosts) -> list[str]:
-        """Type the commands for the places of which a move would warn. Return these places."""
-        warning = hosts.sh("n1", f"crm --preview resource move {self.service} n2 2>&1")
+        """Type the commands for the places that refuse a move. Return these places."""
+        preview = hosts.crm("n1", "--preview", "resource", "move", self.service, "n2", check=False)
         left = [each for each in self.findings(hosts, "state-left-behind") if each["condition"] == "state-stays"]
+        assert preview.returncode == bool(left), preview.stderr
         for each in left:
-            assert each["item"] in warning
+            assert each["item"] in preview.stderr
             command = each["remedy"].splitlines()[0].partition(":  ")[2].replace("crm ", "crm --force ", 1)
             hosts.sh("n1", f"{command} --accept store-in-mirror")
         wait_for(lambda: not any(each in left for each in self.findings(hosts)), "the end of the findings", 120)
