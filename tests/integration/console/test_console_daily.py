@@ -149,6 +149,7 @@ def test_a_move_is_shown_with_its_reason_until_it_is_ended(site: Site, page: Pag
     expect(page.locator("#operations")).to_contain_text("20 s")
     look(page, "resource")
     page.locator("#move [name=node]").select_option(there)
+    page.locator("#move [name=lifetime]").select_option("1h")
     press(page, "Show the plan")
     expect(page.locator("#plan")).to_contain_text(f"→ {there}")
     expect(page.locator("main")).to_contain_text("This holds for 1h")
