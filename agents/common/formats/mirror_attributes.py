@@ -32,6 +32,8 @@ DIFFERENCES: Final = "{}-differences"
 STORES: Final = "{}-stores"
 """The files that the application rewrites in place, as a list in JSON."""
 WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORES)
+MOVABLE: Final = "{}-movable"
+"""Set if this spare differs from the primary, but has all of its files once the service has stopped."""
 LOSS: Final = "{}-loss"
 """The `Loss` with which this primary has taken over. There is none after a planned move."""
 OVERRULED: Final = "{}-overruled"

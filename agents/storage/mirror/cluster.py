@@ -73,6 +73,7 @@ class Members(Cluster):
         self.set(view, f"{replication_lag.PREFIX}{name}", measured, private=True)
         for each in (
             *mirror_attributes.WARNINGS,
+            mirror_attributes.MOVABLE,
             mirror_attributes.LOSS,
             mirror_attributes.SCORE,
             mirror_attributes.CONDITION,

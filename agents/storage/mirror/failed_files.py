@@ -9,6 +9,8 @@ REST: Final = 4
 MAX_LACKING: Final = 100
 """A spare that lacks more files does not count as following, so its lag grows."""
 MAX_NAMED: Final = 3
+REWRITTEN: Final = "it is rewritten all the time"
+"""The one cause that ends when the service stops."""
 
 
 class Failure(NamedTuple):

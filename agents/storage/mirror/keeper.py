@@ -463,8 +463,10 @@ class Keeper(Loop):
             lambda: f"is {condition}, with the score {score}: {decision_log.of_copies(sight.record, reports)}",
         )
         stores = list(map(printable, self._copy.notes.stores))
+        movable = spare and condition is Condition.PARTIAL and spare.lacks_only_busy_stores
         public = {
             mirror_attributes.CONDITION: condition,
+            mirror_attributes.MOVABLE: "true" if movable else "",
             mirror_attributes.SCORE: score,
             mirror_attributes.ASIDE: self._machine.aside,
             mirror_attributes.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",

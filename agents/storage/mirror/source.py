@@ -24,7 +24,7 @@ from itertools import islice
 from typing import Any, Final
 
 from agents.common.formats.mirror_attributes import MAX_LAG_S
-from agents.storage.mirror import embedded_databases, external_links, file_writer, renames, tree
+from agents.storage.mirror import embedded_databases, external_links, failed_files, file_writer, renames, tree
 from agents.storage.mirror.journal import Change, Feed
 from agents.storage.mirror.local_copy import LocalCopy
 from agents.storage.mirror.rules import WRITEBACK_S, Progress
@@ -200,7 +200,7 @@ class _Session:
         gone = self._gone([name for name, entry in found.items() if entry is None], origins, stuck, bool(page))
         self._journal.put_back(self._feed, self._deferred)
         held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
-        causes = dict.fromkeys(stuck, "it is rewritten all the time")
+        causes = dict.fromkeys(stuck, failed_files.REWRITTEN)
         causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
         tick = min([tick, *(each.tick - 1 for name, each in owed if name not in causes and name not in held)])
         links = self._source.links

@@ -13,7 +13,7 @@ from agents.common.formats.mirror_attributes import FOLLOWS_S
 from agents.common.formats.replication_lag import ReplicationLag, number_in
 from agents.keeper.clock import Clock
 from agents.storage.mirror import embedded_databases, external_links, file_writer, local_edits, rules, trash, tree
-from agents.storage.mirror.failed_files import MAX_LACKING, REST, Failures
+from agents.storage.mirror.failed_files import MAX_LACKING, REST, REWRITTEN, Failures
 from agents.storage.mirror.fetching import NO_ROOM, Fetcher
 from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.local_copy import LocalCopy, row_for
@@ -89,7 +89,14 @@ class Spare:
 
     @property
     def lacks_store(self) -> bool:
-        return any(embedded_databases.main_file(name) in self.copy.notes.stores for name in self.lacking)
+        return any(map(self._is_store, self.lacking))
+
+    @property
+    def lacks_only_busy_stores(self) -> bool:
+        return all(cause == REWRITTEN and self._is_store(name) for name, cause in self.lacking.items())
+
+    def _is_store(self, name: str) -> bool:
+        return embedded_databases.main_file(name) in self.copy.notes.stores
 
     @property
     def complete_at(self) -> float | None:

@@ -12,6 +12,7 @@ from agents.common.formats.mirror_attributes import (
     LACKING,
     LOSS,
     MEANINGS,
+    MOVABLE,
     STORES,
     WITHHELD,
     Condition,
@@ -28,9 +29,10 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
     record, found = record_of(state, name), condition(name, node)
     if found in (None, Condition.CHECKING):
         return Reading(Progress.UNKNOWN, MEANINGS[Condition.CHECKING])
-    if found is Condition.PARTIAL:  # Waiting does not help, so a planned move asks.
+    if found is Condition.PARTIAL:  # Waiting does not help.
         barred = "" if record and node.name in record.entitled else ", and would not take over after a crash"
-        return Reading(Progress.BEHIND, (difference(name, node) or MEANINGS[found]) + barred, unmeasured=True)
+        text = (difference(name, node) or MEANINGS[found]) + barred
+        return Reading(Progress.BEHIND, text, unmeasured=True, movable=bool(node.attributes.get(MOVABLE.format(name))))
     if found is Condition.BEHIND and record is not None and not record.primary:
         return Reading(Progress.BEHIND, "waits until a source is chosen")
     if found is not Condition.ENTITLED:

@@ -73,6 +73,8 @@ class Reading:
     text: str
     unmeasured: bool = False
     """Nothing in this configuration can tell more, so it is of no use to wait."""
+    movable: bool = False
+    """What the copy lacks arrives when the service stops, so only a crash would lose it."""
 
     @property
     def may_catch_up(self) -> bool:

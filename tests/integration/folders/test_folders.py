@@ -59,8 +59,7 @@ def test_a_switchover_brings_a_removed_folder_back(shop: Shop) -> None:
     primary, _ = shop.roles()
     shop.sh(primary, "rm -r /srv/shop")
     shop.until(primary, "crm status | grep folder-emptied")
-    assert "still has the files of /srv/shop" in shop.sh(primary, "crm resource switchover shop 2>&1", None)
-    shop.sh(primary, "crm --force resource switchover shop")
+    shop.sh(primary, "crm resource switchover shop")
     assert shop.sh(primary, "cat /srv/shop/first") == "first"
 
 
@@ -163,7 +162,7 @@ def test_the_recipe_renews_a_certificate(shop: Shop) -> None:
 
 @pytest.mark.extended
 @pytest.mark.needs("chattr")
-def test_a_locked_file_is_named_and_a_planned_move_asks(shop: Shop) -> None:
+def test_a_locked_file_is_named_and_a_planned_move_is_refused(shop: Shop) -> None:
     (primary, spare), file = shop.roles(), "/srv/shop/locked"
     shop.sh(primary, f"echo one > {file}")
     shop.until(spare, f"chattr +i {file}")

@@ -106,7 +106,7 @@ def test_a_busy_store_moves_as_planned_but_its_old_copy_does_not_serve() -> None
         barred = "crm status | tr -s '\\n ' ' ' | grep '{} lacks .*/srv/shop/table, and would not take over'"
         shop.until("n1", barred.format("n2"))
         shop.sh("n1", "crm --force cluster accept store-in-mirror /srv/shop/table")
-        shop.sh("n1", "crm --force resource switchover shop --timeout 300")
+        shop.sh("n1", "crm resource switchover shop --timeout 300")
         assert shop.place("shop") == "n2" and "shop-files-loss" not in shop.sh("n2", "cibadmin -Q")
         shop.until("n1", barred.format("n1"))
         shop.ask("crash", node="n2")

@@ -1,7 +1,8 @@
 """Say which data a change would lose, because it promotes a copy that may lack changes, or ends DRBD's protection.
 
 Theory of operation. `of_promotion` is the rule, for the review of commands and for the advice of `crm why`. Beside a
-primary, only a standby that is known to follow is safe. Without a primary, the last one has the newest data.
+primary, only a standby that is known to follow is safe, or one that gets the rest when the service stops. Without a
+primary, the last one has the newest data.
 """
 
 import re
@@ -57,7 +58,8 @@ def of_promotion(data: Copies, node: Node) -> str:
     if data.primaries:
         lacks = "the changes that it lacks" if reading.progress is Progress.BEHIND else "any changes that it lacks"
         primaries = ", ".join(each.name for each in data.primaries)
-        return "" if reading.progress.is_safe else f"{state}. If it replaces {primaries}, {lacks} are lost."
+        safe = reading.progress.is_safe or reading.movable
+        return "" if safe else f"{state}. If it replaces {primaries}, {lacks} are lost."
     lost = "If it is promoted, the changes that it lacks are lost."
     if data.bans:
         return f"{state}. {lost}" if data.ban_of(node) else ""

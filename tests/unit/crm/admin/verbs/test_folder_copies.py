@@ -38,7 +38,15 @@ def mirror(scores: tuple[str, str], conditions: tuple[str, str], record: str = R
 
 
 @pytest.mark.parametrize("difference", ["lacking", "withheld"])
-def test_a_planned_move_to_a_spare_that_differs_asks(difference: str) -> None:
+def test_a_planned_move_goes_to_a_spare_that_the_stop_completes(difference: str) -> None:
+    paper = mirror(("1001", "500"), ("entitled", "partial"), movable="true", **{difference: "/srv/a.db"})
+    assert not any(cost.text for cost in Switchover("datas", "n2").own_costs(paper.cib))
+    paper.do(Standby(("n1",)))
+    assert "n2*" in paper.roles()
+
+
+@pytest.mark.parametrize("difference", ["lacking", "withheld"])
+def test_a_planned_move_to_a_spare_that_differs_is_refused(difference: str) -> None:
     paper = mirror(("1001", "500"), ("entitled", "partial"), **{difference: "/srv/config.php"})
     for command in (Standby(("n1",)), Switchover("datas", "n2")):
         with pytest.raises(Refused, match=r"/srv/config\.php"):
