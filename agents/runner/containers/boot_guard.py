@@ -47,6 +47,10 @@ def guard(unit: str, named: Sequence[Named], root: str) -> None:
     durable.flush(link.parent)
 
 
+def is_guarded(unit: str) -> bool:
+    return presence.exists(_link(_file(unit)))
+
+
 def release(unit: str) -> None:
     _remove(_file(unit))
 

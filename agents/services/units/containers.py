@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.runner.containers import container_names
+from agents.runner.containers import boot_guard, container_names
 from agents.runner.containers.engine import Container, EngineError, Engines
 from agents.runner.host import StepError, run
 from agents.runner.systemd.parts import Properties
@@ -42,13 +42,23 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         obstacles=(*unit.obstacles, *obstacles),
         containers=[each.name for each in found],
         container_ids=sorted(own),
-        restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
+        restarting=_list_restarting(unit, family, [each for each in found if each not in fixed]),
         maybe_own=[each.name for each in armed if each.engine == container_names.DOCKER or _podman_starts_them()],
         volumes=sorted({path for each in found for path in each.written}),
         in_containers=[place for each in found for place in layers.places_of(each)],
         listens=sorted({*unit.listens, *published}),
         forwarded=published,
     )
+
+
+def _list_restarting(unit: Unit, family: Sequence[Properties], found: Sequence[Container]) -> list[str]:
+    """Return the containers that would start at boot. During a start, the guard makes Docker's policies harmless.
+
+    It does not help on a spare, because a restart of Docker alone would start the containers there.
+    """
+    owners = (each.get("Id", "") for each in family if container_names.of_unit(each.get("Id", ""), each))
+    guarded = container_names.DOCKER if unit.running and all(map(boot_guard.is_guarded, owners)) else ""
+    return [each.name for each in found if each.starts_at_boot and each.engine != guarded]
 
 
 def disarm(unit: Properties) -> None:

@@ -5,7 +5,10 @@ import json
 import pytest
 
 from agents.runner.containers import boot_guard
-from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
+from agents.runner.containers.container_names import COMPOSE, DOCKER, PODMAN, Named
+from agents.runner.containers.engine import Container
+from agents.services.units import containers
+from agents.services.units.facts import Unit
 
 GUARD = "vigil-disarm-shop:a.service"
 LABELS = {
@@ -68,3 +71,22 @@ def test_a_guard_that_0_5_0_has_written_runs_this_installation_after_the_upgrade
     boot_guard.migrate()
     assert (file.read_text(), foreign.read_text()) == (present, "[Unit]\n")
     assert disarmed(disk) == {"web", "cache"}
+
+
+@pytest.mark.parametrize(
+    ("name", "running", "engine", "reported"),
+    [
+        ("shop@a.service", True, DOCKER, []),
+        ("shop@a.service", False, DOCKER, ["cache"]),
+        ("shop@a.service", True, PODMAN, ["cache"]),
+        ("shop@b.service", True, DOCKER, ["cache"]),
+    ],
+    ids=["starting", "spare", "podman", "no guard"],
+)
+def test_a_check_reports_only_the_policies_that_no_guard_covers(disk, monkeypatch, name, running, engine, reported):
+    async def ask(_named):
+        return [Container(engine, "1", "cache", policy="always")], []
+
+    monkeypatch.setattr(containers, "_ask", ask)
+    monkeypatch.setattr(containers.container_names, "of_unit", lambda *_: (Named(engine, "cache"),))
+    assert containers.added_to(Unit(name, running=running), [{"Id": name}]).restarting == reported
