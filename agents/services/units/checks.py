@@ -20,7 +20,7 @@ from agents.runner.host import has_systemd
 from agents.runner.systemd.triggers import aliases
 from agents.services.compose.checks import add_report
 from agents.services.units import address as addresses
-from agents.services.units import cron_jobs, inspection, sockets
+from agents.services.units import containers, cron_jobs, inspection, sockets
 from agents.services.units.facts import Place, Unit, is_cron_unit
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
@@ -46,7 +46,8 @@ def unit(check: Check) -> Result:
     parts = {"the list of its parts": " ".join(sorted(found.parts)) or "none"} if found.wrapper else {}
     optional = {path: "it" if digest else "none" for path, digest in found.files.items() if path in found.optional}
     more = _with_cron_files(_of_application(check, found, family), found.name) if family else Result()
-    arrangements = _arrangements(check, found, has_aliases=bool(family and aliases(family[0])))
+    unguarded = containers.without_guarded(found, family)
+    arrangements = _arrangements(check, unguarded, has_aliases=bool(family and aliases(family[0])))
     own = (*arrangements, *_of_parts(check, found), *_taken_ports(check, found))
     udp = inspection.udp_of(family)[:MAX_UDP] if found.running else None
     # A restart by hand may open other addresses.

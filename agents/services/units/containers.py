@@ -42,7 +42,7 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         obstacles=(*unit.obstacles, *obstacles),
         containers=[each.name for each in found],
         container_ids=sorted(own),
-        restarting=_list_restarting(unit, family, [each for each in found if each not in fixed]),
+        restarting=[each.name for each in found if each.starts_at_boot and each not in fixed],
         maybe_own=[each.name for each in armed if each.engine == container_names.DOCKER or _podman_starts_them()],
         volumes=sorted({path for each in found for path in each.written}),
         in_containers=[place for each in found for place in layers.places_of(each)],
@@ -51,14 +51,16 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
     )
 
 
-def _list_restarting(unit: Unit, family: Sequence[Properties], found: Sequence[Container]) -> list[str]:
-    """Return the containers that would start at boot. During a start, the guard makes Docker's policies harmless.
+def without_guarded(unit: Unit, family: Sequence[Properties]) -> Unit:
+    """Leave out the restart policies that the boot guard makes harmless, as during a start.
 
-    It does not help on a spare, because a restart of Docker alone would start the containers there.
+    The guard does not help on a spare, because a restart of Docker alone would start the containers there.
     """
-    owners = (each.get("Id", "") for each in family if container_names.of_unit(each.get("Id", ""), each))
-    guarded = container_names.DOCKER if unit.running and all(map(boot_guard.is_guarded, owners)) else ""
-    return [each.name for each in found if each.starts_at_boot and each.engine != guarded]
+    if not (unit.running and unit.restarting):
+        return unit
+    named = ((one.get("Id", ""), each) for one in family for each in container_names.of_unit(one.get("Id", ""), one))
+    is_guarded = all(each.engine == container_names.DOCKER and boot_guard.is_guarded(owner) for owner, each in named)
+    return replace(unit, restarting=[]) if is_guarded else unit
 
 
 def disarm(unit: Properties) -> None:

@@ -89,4 +89,6 @@ def test_a_check_reports_only_the_policies_that_no_guard_covers(disk, monkeypatc
 
     monkeypatch.setattr(containers, "_ask", ask)
     monkeypatch.setattr(containers.container_names, "of_unit", lambda *_: (Named(engine, "cache"),))
-    assert containers.added_to(Unit(name, running=running), [{"Id": name}]).restarting == reported
+    found = containers.added_to(Unit(name, running=running), [{"Id": name}])
+    assert found.restarting == ["cache"]  # `crm protect` switches these off.
+    assert containers.without_guarded(found, [{"Id": name}]).restarting == reported
