@@ -105,7 +105,7 @@ class DatabaseWatch:
         copy.note(stores=stores, written=self._written(stores, changes))
 
     def _written(self, stores: Sequence[str], changes: Mapping[str, Change]) -> list[str]:
-        """Return the stores that are certain, and that the application does more than read."""
+        """Return the stores that a crash can tear, and that the application does more than read."""
         watched = {*stores, *map(embedded_databases.main_file, self._open)}
         writes = {
             embedded_databases.written_by(name, is_open=not each.closed)
@@ -113,7 +113,7 @@ class DatabaseWatch:
             if each.spoils and watched
         }
         self._writes = watched & {*self._copy.notes.written, *self._writes, *writes}
-        return [each for each in stores if each in self._writes and embedded_databases.is_known(each)]
+        return [each for each in stores if each in self._writes and embedded_databases.can_tear(each)]
 
     def _add(self, names: Iterable[str], now: float, changes: Mapping[str, Change]) -> None:
         for name in names:

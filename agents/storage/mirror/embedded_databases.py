@@ -48,6 +48,9 @@ _FORMATS: Final = (
     (0, b"MANIFEST-"),  # the file CURRENT of LevelDB and RocksDB
 )
 """Offset and mark of some formats. Such a file counts as soon as it is open, before its first write."""
+TEXT_BYTES: Final = 4 * BLOCK
+"""So much of a file's beginning tells whether it is text. H2 begins with two blocks of text."""
+_NOT_IN_TEXT: Final = re.compile(rb"[\x00-\x06\x0e-\x1a\x1c-\x1f]")
 _SQLITE_PART: Final = re.compile(r"(?<=[^/])-(wal|shm|journal)$")
 _NUMBERS: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 _MANIFEST: Final = re.compile(r"/MANIFEST-\d+$")
@@ -97,7 +100,21 @@ def has_format(name: str) -> bool:
 
 def is_known(name: str) -> bool:
     """Return whether a file is a store by its format alone. One in a cache, or a rotated copy, does not count."""
-    return not (scratch_files.top_of(name) or scratch_files.is_rotated(name)) and has_format(name)
+    return not _is_expendable(name) and has_format(name)
+
+
+def can_tear(name: str) -> bool:
+    """Return whether a late copy of a store may be of no use. That holds for each format but text.
+
+    A list of leases, or a log that was taken for a store, only lacks its last lines, like each late file.
+    """
+    if _is_expendable(name):
+        return False
+    return has_format(name) or bool(_NOT_IN_TEXT.search(_head(name, TEXT_BYTES).rstrip(b"\0")))
+
+
+def _is_expendable(name: str) -> bool:
+    return bool(scratch_files.top_of(name)) or scratch_files.is_rotated(name)
 
 
 def written_by(name: str, *, is_open: bool) -> str:
@@ -254,9 +271,9 @@ def _use(link: str) -> Use | None:
     return use if mode & os.O_ACCMODE else None
 
 
-def _head(name: str) -> bytes:
+def _head(name: str, length: int = 32) -> bytes:
     with suppress(OSError):
         if tree.look(name):  # A read from a pipe would take the application's data.
             with tree.opened(name) as file:
-                return file.read(32)
+                return file.read(length)
     return b""

@@ -68,8 +68,8 @@ class Notes(NamedTuple):
     node's own. `changed_s`: when the position or the role has last changed. `mounts`: those that the service has used.
     `served_s`: a time at which it was still the source. `end`: the last tick of the service, after a demotion.
     `terms`: those that this spare has followed from its position on, each with the first three parts of a position.
-    `stores`: the files that the application rewrites in place. `written`: those of a known format that it was seen
-    to write.
+    `stores`: the files that the application rewrites in place. `written`: those that it was seen to write, and
+    that a crash can tear.
     """
 
     record: str = ""

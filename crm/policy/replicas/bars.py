@@ -9,7 +9,7 @@ The bar ends when the copy has caught up. A person lifts it with `crm database r
 (`holds`). The meter's parameter `disposable` switches it off.
 
 A mirror sends the files of a store one by one, so a spare has it whole only after the service has stopped. The
-primary's keeper marks the record while its application writes a store of a known format, and its demotion removes that
+primary's keeper marks the record while its application writes a store that is not text, and its demotion removes that
 mark. A mark without a sound primary bars the spares, until a person has accepted a store of that mirror, or has named
 the source.
 """

@@ -179,11 +179,30 @@ def test_the_writes_before_a_database_is_found_count_unless_it_is_a_cache(shop, 
         assert shop.look() == ["rows"] and bool(shop.copy.notes.written) == counts
 
 
-def test_a_store_of_an_unknown_format_is_not_certain(shop):
-    file = shop.open("index", "r+b", b"00000001")
+@pytest.mark.parametrize(
+    ("content", "counts"),
+    [
+        (b"\0\0\0\1\x0a\xbc\xde\xf0", True),
+        (b"H:2,block:2\n".ljust(4096, b"\0") * 2 + b"chunk:1", True),
+        ("1800000000 192.0.2.7 büro\r\n".encode("latin-1"), False),
+        (b"\x1b[1m1800000000\t192.0.2.7\n".ljust(4000, b"\0"), False),
+    ],
+    ids=["binary", "header of text", "text", "text with reserved room"],
+)
+def test_a_rewritten_store_of_any_format_but_text_holds_the_spares_back(shop, content, counts):
+    file = shop.open("index", "r+b", content)
     shop.look()
-    file.write(b"00000002")
-    assert shop.look() == ["index"] and not shop.copy.notes.written
+    os.pwrite(file.fileno(), b"77", 4)
+    assert shop.look() == ["index"] and bool(shop.copy.notes.written) == counts
+
+
+@pytest.mark.parametrize(("record", "counts"), [(b"\1\0\0\0\5point", True), (b"192.0.2.7,3600\n", False)])
+def test_an_appended_store_of_any_format_but_text_holds_the_spares_back(shop, record, counts):
+    file = shop.open("points", "ab", record)
+    for _ in range(3):
+        file.write(record)
+        found = shop.look(database_watch.GROWING_S)
+    assert found == ["points"] and bool(shop.copy.notes.written) == counts
 
 
 @pytest.mark.parametrize("mode", ["ab", "a+b", "wb", "w+b"])
