@@ -12,9 +12,10 @@ from pathlib import Path
 from typing import Any, Final, NamedTuple
 from xml.etree import ElementTree
 
-from agents.common.formats import replication_lag, replication_record
+from agents.common.formats import replication_lag, replication_record, server_silence
 from agents.common.formats.replica_status import ATTRIBUTE as SIGHT
 from agents.common.formats.replication_record import Condition, ReplicationRecord
+from agents.common.formats.server_silence import ServerSilence
 from agents.common.ipc import errors
 from agents.common.ipc.client import Client, Question
 from agents.common.ipc.errors import ApiError
@@ -234,6 +235,14 @@ class Cluster:
         for attribute, value in reversed(public) if condition is Condition.FAILED else public:
             self.set(view, attribute, value)
         self.set(view, SIGHT.format(name), sight, private=True)
+
+    def date_failure(self, view: View, silence: ServerSilence | None) -> None:
+        """Say for how long the server has hung, before `publish` causes its demotion. None: it does not hang.
+
+        The first value stays, because the members count from its arrival.
+        """
+        name = server_silence.ATTRIBUTE.format(self._given.instance)
+        self.set(view, name, (view.own.get(name) or silence.text()) if silence else "")
 
     def set(self, view: View, name: str, value: str, *, private: bool = False) -> None:
         if view.own.get(name, "") != value:

@@ -24,7 +24,7 @@ import keeper_cluster
 from keeper_cluster import NAMES, Broken, Killed
 from postgresql_servers import Machine, SimulatedAlarms, SimulatedRepairs, SimulatedServer, Thread
 
-from agents.common.formats import monitor_result, replication_record
+from agents.common.formats import monitor_result, replication_record, server_silence
 from agents.common.formats.replication_record import Condition
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -53,6 +53,8 @@ WHOLE_S = 2
 """The mean time until a fault strikes a whole site."""
 NOTICE_S = {"ended": 0.25, "backends": 11, "postmaster": 13}
 """The time within which a bad verdict follows a server that has ended or hangs. `server_timeout` is 10 s."""
+DOUBT_S = 6
+"""The widest range for the beginning of a hang. A resting keeper knocks at every second glance."""
 SITES = (
     (2, {"replication": "sync"}),
     (3, {"replication": "sync"}),
@@ -203,13 +205,13 @@ class Node:
     """`is_on`: it has power. `is_member`: the cluster takes it for alive. `due_s`: its next boot or start.
 
     `last_view`: what its daemon knew when it was cut off; None if it is not. `notice_s`: when a bad verdict is due.
-    `is_deaf`: the events for its keeper are lost.
+    `is_deaf`: the events for its keeper are lost. `hung_s`: since when its server hangs, if `notice_s` is for that.
     """
 
     def __init__(self, world, name, parameters):
         self.name, self.attributes, self.life = name, {}, None
         self.is_on = self.is_member = True
-        self.is_deaf = False
+        self.is_deaf, self.hung_s = False, None
         self.due_s = self.off_s = self.writes_left = 0
         self.loses_answer, self.last_view, self.fenced_s, self.notice_s = False, None, math.inf, math.inf
         home = world.home / name
@@ -395,6 +397,7 @@ class World(keeper_cluster.Cluster):
             kind = self.random.choice(("postmaster", "backends"))
             node.machine.hung.add(kind)
         if node.life and node.life.is_watching:
+            node.hung_s = self.now_s if kind != "ended" and node.notice_s == math.inf else None
             node.notice_s = min(node.notice_s, self.now_s + NOTICE_S[kind])
 
     def kill(self, node, for_s):
@@ -479,6 +482,7 @@ class World(keeper_cluster.Cluster):
             if node.notice_s < math.inf and node.verdict in (State.FAILED, State.FAILED_PROMOTED):
                 node.notice_s = math.inf
                 self.counts["notice"] += 1
+                self.watch_dating(node)
             self.require(self.now_s <= node.notice_s, "notice", f"the verdict of {node.name} is still good")
             if node.life:
                 node.life.watch_rest()
@@ -493,6 +497,16 @@ class World(keeper_cluster.Cluster):
             lacking = {name: self.acknowledged.keys() - self.nodes[name].machine.writes for name in record.entitled}
             is_safe = not lacking[record.primary] and sum(map(bool, lacking.values())) <= record.slack
             self.require(is_safe, "acknowledged writes", f"{lacking} are lacking under {self.stored}")
+
+    def watch_dating(self, node):
+        """Check that the range which a keeper gives for the beginning of a hang has the true moment."""
+        if node.hung_s is not None and node.machine.hung:
+            silence = server_silence.parse(node.attributes.get("db-silence", ""))
+            self.require(silence, "dating", f"{node.name} does not say since when its server hangs")
+            late_s, doubt_s = self.now_s - silence.down_ms / 1000 - node.hung_s, silence.doubt_ms / 1000
+            is_right = -2 * STEP_S <= late_s <= doubt_s + 2 * STEP_S and doubt_s <= DOUBT_S
+            self.require(is_right, "dating", f"{node.name} says {silence}, and hangs since {node.hung_s}")
+            self.counts["dated hang"] += 1
 
     def watch_blocking(self, node):
         """Require that a primary calls itself blocked only if a standby has been missing for `standby_timeout`."""

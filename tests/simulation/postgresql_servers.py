@@ -13,7 +13,7 @@ import sys
 from agents.databases.postgresql.control_file import LIMITS, ControlFile, lsn_text
 from agents.databases.postgresql.data_folder import DataFolder
 from agents.databases.postgresql.repairs import Repairs
-from agents.databases.postgresql.server import Server
+from agents.databases.postgresql.server import CONNECTING, Server
 from agents.databases.postgresql.settings import LIST, Settings, slot_of
 from agents.keeper.facts import NOWHERE, Past, Position, Stage
 
@@ -419,9 +419,10 @@ class SimulatedServer(Server):
         return bool(own.pid)
 
     def knock(self, timeout_s):
-        self.clock.await_answer(lambda: "postmaster" not in self.machine.hung, timeout_s)
-        if not self.machine.pid:
-            raise ConnectionRefusedError
+        with self.answers.awaiting(CONNECTING):
+            self.clock.await_answer(lambda: "postmaster" not in self.machine.hung, timeout_s)
+            if not self.machine.pid:
+                raise ConnectionRefusedError
 
     def connect(self, **more):
         self.knock(self.given.server_timeout)

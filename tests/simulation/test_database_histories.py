@@ -34,6 +34,7 @@ def test_resting_keepers_keep_all_promises():
     counts = live(SLEEPY + 3).counts + live(SLEEPY + 4).counts
     assert counts["rest"] >= 10
     assert counts["promotion"] > 2
+    assert counts["dated hang"]
 
 
 @pytest.mark.parametrize("returns", RETURNS)

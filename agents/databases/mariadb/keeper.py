@@ -198,6 +198,7 @@ class Keeper(DatabaseKeeper):
             shown := self._server.access.shown
         ):  # It comes first, because a standby follows as soon as it has the report.
             certificates.tell(self._cluster, view, self._given.instance, shown)
+        self._cluster.date_failure(view, self._server.answers.silence() if instance.failure else None)
         self._cluster.publish(view, report, condition, score, details, self._warnings(), self._sight[0])
         self._end_requests(view, known, promoted=instance.is_promoted)
 

@@ -31,6 +31,7 @@ from agents.databases.mariadb.session import (
 )
 from agents.keeper import files
 from agents.keeper.account import Account, privileged
+from agents.keeper.answers import Answers
 from agents.keeper.clock import Clock
 from agents.sdk import AgentFailure
 
@@ -87,6 +88,7 @@ class Server:
     def __init__(self, given: Parameters, clock: Clock | None = None) -> None:
         self.given = given
         self.clock = clock or Clock()
+        self.answers = Answers(self.clock)
         self.account = Account(given.user)
         self.folder = DataFolder(given)
         self.options = Options(given.config, given.bindir)
@@ -307,11 +309,12 @@ class Server:
     def look(self) -> Seen:
         if self._is_late:
             raise TimeoutError(NO_ANSWER)
-        try:
-            seen = self.session.look()
-        except ConnectionError:  # Somebody may have ended only this session.
-            self.disconnect()
-            seen = self.session.look()
+        with self.answers.awaiting("query"):
+            try:
+                seen = self.session.look()
+            except ConnectionError:  # Somebody may have ended only this session.
+                self.disconnect()
+                seen = self.session.look()
         life = self.folder.life
         values = seen.values if life.inherited is None else {**seen.values, "gtid_slave_pos": life.inherited}
         seen = seen._replace(values=values, relayed=life.relayed)

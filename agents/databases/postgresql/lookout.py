@@ -10,7 +10,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
-from agents.databases.postgresql.server import KNOCK_S, Server
+from agents.databases.postgresql.server import CONNECTING, KNOCK_S, Server
 from agents.databases.postgresql.write_probe import CROWDED, PROBE_NAME
 from agents.keeper.alarms import Alarms
 from agents.keeper.loop import CALM_S
@@ -83,7 +83,12 @@ class PostgresqlLookout:
 
     def _logs_in(self) -> bool:
         """Return whether a client can log in quickly. If not, the rounds measure how long it takes."""
-        with suppress(AgentFailure, OSError), closing(self._server.begin_login(PROBE_NAME)) as login:
+        server = self._server
+        with (
+            suppress(AgentFailure, OSError),
+            server.answers.awaiting(CONNECTING),
+            closing(server.begin_login(PROBE_NAME)) as login,
+        ):
             login.limit(CALM_S)
             login.rows()
             return True

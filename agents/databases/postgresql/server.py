@@ -21,6 +21,7 @@ from agents.databases.postgresql.settings import Settings
 from agents.databases.postgresql.wire import Connection, SqlError
 from agents.keeper import files
 from agents.keeper.account import Account
+from agents.keeper.answers import Answers
 from agents.keeper.clock import Clock
 from agents.keeper.facts import Hold, Position
 from agents.keeper.files import last_lines, read
@@ -33,6 +34,8 @@ PATIENCE_S: Final = 1.0
 """Time after which a shutdown or a promotion wakes processes that somebody has suspended."""
 IMMEDIATE_S: Final = 3.0
 """Time for an immediate shutdown. SIGKILL follows."""
+CONNECTING: Final = "connection"
+"""The kind of question that only the postmaster answers."""
 _TOO_MANY_CONNECTIONS: Final = "53300"
 _SESSION: Final = {
     "database": "postgres",
@@ -79,6 +82,7 @@ class Server:
     def __init__(self, given: Parameters, clock: Clock | None = None) -> None:
         self.given = given
         self.clock = clock or Clock()
+        self.answers = Answers(self.clock)
         self.account = Account(given.user)
         self.folder = DataFolder(given, self.account)
         self.settings = Settings(given)
@@ -312,7 +316,8 @@ class Server:
         return Connection(self._socket, settings, self.given.server_timeout, patient=True)
 
     def knock(self, timeout_s: float) -> None:
-        wire.knock(self._socket, timeout_s)
+        with self.answers.awaiting(CONNECTING):
+            wire.knock(self._socket, timeout_s)
 
     def disconnect(self) -> None:
         if self.connection is not None:
@@ -329,13 +334,14 @@ class Server:
         if self.connection is not None and self.connection.has_answered():
             self.disconnect()  # An idle session only speaks when it is terminated.
         try:
-            if self.connection is None:
-                self.connection = self.connect()
-                self._check_identity(self.connection)
-                # After a SET, pg_settings still shows the value that other sessions get.
-                self.connection.query("SET synchronous_commit = local")
-            self.connection.limit(within_s or self.given.server_timeout)
-            return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
+            with self.answers.awaiting("query"):
+                if self.connection is None:
+                    self.connection = self.connect()
+                    self._check_identity(self.connection)
+                    # After a SET, pg_settings still shows the value that other sessions get.
+                    self.connection.query("SET synchronous_commit = local")
+                self.connection.limit(within_s or self.given.server_timeout)
+                return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
         except OSError, AgentFailure:
             self.disconnect()
             raise

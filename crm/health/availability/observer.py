@@ -19,9 +19,10 @@ from crm.core.controller import membership, properties, status
 from crm.core.controller.status import reading
 from crm.core.events import words
 from crm.health import absence
-from crm.health.availability import services
+from crm.health.availability import hang_onsets, services
 from crm.health.availability.fault_onsets import FaultOnsets
 from crm.health.availability.from_events import Kind, Reasons, Why, ended_by
+from crm.health.availability.hang_onsets import HangOnsets
 from crm.health.availability.recorder import Loss, Onset, PieceRecorder
 from crm.health.availability.service_state import Ending, Members, Role, ServiceState, role_of, service_of
 from crm.policy import service_parts
@@ -59,6 +60,7 @@ class AvailabilityObserver:
         self._now = now
         self._read_ms = 0
         self._faults = FaultOnsets()
+        self._hangs = HangOnsets()
         self._sight = ServiceState(me, self._explain)
         self._reasons = Reasons()
         self._causes: dict[str, str] = {}
@@ -149,6 +151,7 @@ class AvailabilityObserver:
                         update.replace
                         or node_faults.ATTRIBUTE in update.values
                         or any(map(stalls.concerns, update.values))
+                        or any(map(hang_onsets.concerns, update.values))
                     ):
                         self._changed_attributes.add(update.node_id)
                 case status.NodeState():
@@ -216,6 +219,7 @@ class AvailabilityObserver:
     def _read_attributes(self, now: Situation, node_id: str) -> set[str]:
         """Read what a node says about itself. Return the services that have to be judged again."""
         node, attributes = status.node_name(now.document, node_id), status.transient_attributes(now.document, node_id)
+        self._hangs.note(node, attributes, self._read_ms)
         if node in now.group or not self._sight.instances_on(node):
             self._faults.note(node, node_faults.read(attributes), self._read_ms)
         return self._sight.note_stalls(node, stalls.read(node, attributes), self._read_ms)
@@ -270,6 +274,10 @@ class AvailabilityObserver:
             onset = self._sight.onset(node)
         elif history is None and loss is not None and loss.doubt_ms and self._sight.members.fencing:
             onset = Onset(loss.since_ms - loss.doubt_ms, loss.since_ms)
+        if history is not None and service_of(instance) in self._sight.services.promotable:
+            self._hangs.note(node, self._attributes(node), self._read_ms)  # They may have come with this result.
+        # The monitors have only repeated the keeper's verdict, so their times say nothing about a hang.
+        onset = self._hangs.of(node, service_of(instance)) or onset
         fault = self._faults.has_any(node) and self._faults.first(node, self._top(instance), self._read_ms)
         if not fault:
             return Ending(why, onset)

@@ -5,6 +5,7 @@ from dataclasses import replace
 import pytest
 from test_availability_observer import NOON, Member
 
+from agents.common.formats.server_silence import ServerSilence
 from agents.types import Lapse
 from crm.cib import nvpairs
 from crm.cib.records import lapses, node_faults
@@ -94,6 +95,26 @@ def test_a_failure_counts_from_the_last_good_monitor(witness: str, lapse: Lapse,
     site.do("n2", "stop").do("n2", "start")
     assert site.told()[1:] == [f"shop runs again after {told}, on n1."]
     assert site.lengths() == [reported]
+
+
+@pytest.mark.parametrize("witness", ["n1", "n2"])
+@pytest.mark.parametrize("has_failed_monitor", [False, True])
+def test_a_database_that_hangs_counts_from_its_last_answer(witness: str, has_failed_monitor: bool) -> None:
+    site = Site(witness, part="db").has("n2", "db-silence", ServerSilence(10_000, 3000).text())
+    site.has("n2", "replication-db", "failed")
+    if has_failed_monitor:
+        site.fails("n2", "db", Lapse(0, 30_000))
+    else:
+        site.do("n2", "demote", "db", pending=True)
+    site.has("n2", "db-silence", None).do("n1", "start", "db").do("n1", "promote", "db")
+    assert site.told()[1:] == ["shop runs again after 15 to 18 s, on n1."]
+    assert site.lengths() == ["15s to 18s"]
+
+
+@pytest.mark.parametrize(("node", "value"), [("n1", ServerSilence(10_000, 0).text()), ("n2", "down_ms=x")])
+def test_the_hang_of_a_standby_or_a_damaged_value_dates_no_outage(node: str, value: str) -> None:
+    site = Site(part="db").do("n1", "start", "db").has(node, "db-silence", value).do("n2", "demote", "db")
+    assert site.do("n2", "promote", "db").lengths() == ["1s"]
 
 
 def test_a_disk_that_hangs_counts_from_its_last_good_probe_and_not_from_the_fencing() -> None:
