@@ -22,6 +22,8 @@ from agents.keeper.cluster import Cluster, View
 OF_CLUSTER: Final = "cluster"
 BY_PASSWORD: Final = "password"
 """The server proves its certificate with the password of the replication."""
+NO_TLS: Final = "none"
+"""The server has started without `tls`. Only its keeper can say so, and nobody on the network."""
 _ATTRIBUTE: Final = "{}-certificate"
 _BEGIN: Final = "-----BEGIN CERTIFICATE-----"
 

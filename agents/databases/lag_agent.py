@@ -151,11 +151,17 @@ class Replication(Agent):
             if self._is_running():
                 lag_queries.configure_redis(Login(self.socket, self.user, self.password), name, value)
 
+        def port() -> str:
+            return self.run(
+                cluster_tool("crm_resource"), "--resource", self.resource, "--get-parameter", "port"
+            ).strip()
+
         try:
             before = _stamped((str(membership.locate_settings()), membership.read_settings()["cluster"]["key_file"]))
+            redis.convert(self.node, self.listen, port)
             theirs = redis.keep_access(self.node, self.listen, change)
             noted.write_text(before + _stamped([str(theirs)]))
-        except (NoAnswer, OSError, StepError) as error:
+        except (AgentFailure, NoAnswer, OSError, StepError) as error:
             self.log(f"Redis has not got its addresses and its certificate: {error}", "WARNING")
 
     @property

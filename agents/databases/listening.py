@@ -14,6 +14,7 @@ from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
 
+from agents.common.formats.replication_record import PENDING_NARROWER
 from agents.sdk import AgentFailure, Misconfigured
 
 CLUSTER: Final = "cluster"
@@ -53,6 +54,14 @@ def choose(listen: str, links: Sequence[str], theirs: str = "") -> list[str]:
     if links and links[0] in named and not named & _EVERYWHERE:
         own = [each for each in own if each in named or (each in _LOOPBACK and "localhost" in named)]
     return list(dict.fromkeys((*own, *(_spell(word) for word in split(listen) if word != CLUSTER))))
+
+
+def pending(bound: str, wanted: str, setting: str) -> tuple[str, ...]:
+    """Return why a server that has started with `bound` needs a restart. `setting`: the server's name for it."""
+    now, then = set(split(bound)), set(split(wanted))
+    if now == then:
+        return ()
+    return (PENDING_NARROWER,) if now & _EVERYWHERE and not then & _EVERYWHERE else (setting,)
 
 
 def allow_absent(addresses: Iterable[str]) -> None:

@@ -13,12 +13,14 @@ from typing import Final
 
 END_OF_MOVES: Final = "a move that ends by itself"
 LISTEN_ON_LINKS: Final = "the word cluster in listen"
+SECURING: Final = "crm cluster secure"
 
 SINCE: Final[Mapping[str, str]] = {
     END_OF_MOVES: "0.7.0",
     "ocf:vigil:Replication disposable": "0.7.0",
     "ocf:vigil:DNSName resolvers": "0.7.0",
     LISTEN_ON_LINKS: "0.7.0",
+    SECURING: "0.7.0",
     "ocf:vigil:MariaDB tls": "0.7.0",
     "ocf:vigil:PostgreSQL tls": "0.7.0",
     "ocf:vigil:Replication listen": "0.7.0",

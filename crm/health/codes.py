@@ -65,6 +65,8 @@ class Code(StrEnum):
     DATABASE_DISK = "database-disk"
     EVENTS_NOT_RUNNING = "events-not-running"
     UNKNOWN_COPY = "unknown-copy"
+    TRAFFIC_READABLE = "traffic-readable"
+    OPEN_TO_EVERYBODY = "open-to-everybody"
     ROUTE_ANNOUNCED = "route-announced"
     ROUTE_UNCONFIRMED = "route-unconfirmed"
     ROUTE_WITHDRAWN = "route-withdrawn"
@@ -219,6 +221,8 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.DATABASE_DISK: _of_keeper(Impact.DATA, heading=Heading.DISKS, after=After.DISK, incidental=False),
     Code.EVENTS_NOT_RUNNING: _of_keeper(Impact.OTHER, heading=Heading.CONFIGURATION),
     Code.UNKNOWN_COPY: Row(Impact.OTHER, Heading.CONFIGURATION, incidental=True),
+    Code.TRAFFIC_READABLE: Row(Impact.OTHER, Heading.NETWORK, patience=Patience.LONG, incidental=True),
+    Code.OPEN_TO_EVERYBODY: Row(Impact.OTHER, Heading.NETWORK, patience=Patience.LONG, incidental=True),
     # routes
     Code.ROUTE_ANNOUNCED: Row(Impact.OTHER, Heading.ROUTES, remedy=NOTHING),
     Code.ROUTE_UNCONFIRMED: Row(Impact.CLIENTS, Heading.ROUTES, Evidence.INSTANCE, becomes=(Code.ROUTE_WITHDRAWN,)),

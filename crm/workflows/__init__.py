@@ -7,6 +7,7 @@
     fencing      `crm fencing setup`
     drill        `crm drill`
     serve_alone  `crm cluster serve-alone`
+    securing     `crm cluster secure`
     migration    imports from other cluster managers, and the export
 
 Read `driver.plan` first.

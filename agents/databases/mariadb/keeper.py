@@ -114,7 +114,7 @@ class Keeper(DatabaseKeeper):
 
     def _keep_access(self) -> None:
         server, now_s = self._server, self._clock.steady_s()
-        if now_s > self._access_s + ACCOUNTS_S or (self._given.tls and not server.access.shown):
+        if now_s > self._access_s + ACCOUNTS_S or not server.access.shown:
             self._access_s = now_s
             server.access.keep(server.session, server.options)
 
@@ -216,7 +216,7 @@ class Keeper(DatabaseKeeper):
             names.DISKS: disks.text_of(watched.vital | watched.other) if instance.seen else instance.no_room,
             names.LOWERED if instance.is_promoted else names.UNSYNCED: lowered,
             names.HELD: NOT_YET_WRITABLE if self._awaited else "",
-            names.PENDING: "bind_address" if instance.seen and self._server.access.is_outdated else "",
+            names.PENDING: ", ".join(self._server.access.pending) if instance.seen else "",
         }
         if primary:
             tables = primary.watch.tables.names or ("those of the last search" if self._folder.life.fragile else "")

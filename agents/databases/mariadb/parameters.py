@@ -11,6 +11,7 @@ from agents.sdk.parameters import Seconds
 
 DEFAULT_FOLDER = Path("/var/lib/mysql")
 """The cluster must know the folder without a server. The wizard asks the server, and always writes the parameter."""
+UNCHECKED = "unchecked"
 
 
 class Parameters(CommonParameters):
@@ -40,17 +41,21 @@ class Parameters(CommonParameters):
     listen: str = parameter(
         "MariaDB's bind_address. The word cluster stands for loopback and the links, as in: cluster,192.0.2.101",
         default="*",
+        reloadable=True,
     )
     tls: bool = parameter(
-        "Replicate only over TLS, and verify the primary. A server without a certificate gets one", default=False
+        "Replicate only over TLS, and verify the primary. A server without a certificate gets one",
+        default=False,
+        reloadable=True,
     )
     addresses: str = parameter(
         "Addresses for replication, such as: n1=192.0.2.1 n2=192.0.2.2. Default: a link of the cluster", default=""
     )
     certificate_names: str = parameter(
-        "The host names in the servers' certificates, such as: n1=db1.example.com n2=db2.example.com. A standby then "
-        "connects to that name, and verifies the certificate",
+        "The host names in the servers' certificates, such as: n1=db1.example.com n2=db2.example.com. Default: with "
+        "tls, a name in the certificate that leads to its node. unchecked: verify only the issuer",
         default="",
+        reloadable=True,
     )
     config: str = parameter("The option file. Default: those of the system", default="")
     bindir: str = parameter("The folder of mariadbd and mariadb-backup. Default: that of the system", default="")
@@ -78,10 +83,14 @@ class Parameters(CommonParameters):
 
     @property
     def certified(self) -> dict[str, str]:
-        return dict(word.partition("=")[::2] for word in self.certificate_names.split())
+        return dict(word.partition("=")[::2] for word in self._certificate_words)
+
+    @property
+    def _certificate_words(self) -> list[str]:
+        return [] if self.certificate_names == UNCHECKED else self.certificate_names.split()
 
     def check_values(self) -> None:
-        if not all(re.fullmatch(r"[^=]+=[\w.:-]+", word) for word in self.certificate_names.split()):
+        if not all(re.fullmatch(r"[^=]+=[\w.:-]+", word) for word in self._certificate_words):
             raise Misconfigured(
                 f"certificate_names is {self.certificate_names!r}, expected words such as n1=db1.example.com"
             )

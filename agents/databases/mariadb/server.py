@@ -11,7 +11,7 @@ from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
 
-from agents.databases.mariadb import gtids
+from agents.databases.mariadb import gtids, tls
 from agents.databases.mariadb.access import Access
 from agents.databases.mariadb.data_folder import DataFolder
 from agents.databases.mariadb.disks import Disks
@@ -144,7 +144,7 @@ class Server:
         for former in ("server.pid", "start.sql"):
             (given.notes_dir / former).unlink(missing_ok=True)
         first = folder.path / "vigil-start.sql"  # It lies beside the pid file, for the same reason.
-        files.write(first, ";\n".join((SET_UP, *self._account_statements(), theirs)))
+        files.write(first, ";\n".join((SET_UP, *self._account_statements(has_tls=True), theirs)))
         values = _FIXED | {
             **access,
             **log_limits(options.values, options.release),
@@ -352,11 +352,12 @@ class Server:
     def keep_accounts(self) -> None:
         """Create the agent's accounts again, if somebody has changed them."""
         if self.session.query(ACCOUNTS) != self._accounts:
-            for statement in self._account_statements():
+            has_tls = self.session.query(tls.VARIABLES)[0]["have_ssl"] == "YES"
+            for statement in self._account_statements(has_tls=has_tls):
                 self.session.query(statement)
             self._accounts = self.session.query(ACCOUNTS)
 
-    def _account_statements(self) -> list[str]:
+    def _account_statements(self, *, has_tls: bool) -> list[str]:
         life = self.folder.life
         return [
             statement
@@ -366,7 +367,7 @@ class Server:
                     f"{REPLICATION}@'%'",
                     self.password_for(life.server_id),
                     "REPLICATION SLAVE, CONNECTION ADMIN ON *.* TO {}",
-                    "SSL" if self.given.tls else "NONE",
+                    "SSL" if self.given.tls and has_tls else "NONE",
                 ),
             )
             for statement in (

@@ -178,7 +178,7 @@ class Standby:
         due = self._clock.steady_s() > self._tried_s + RETRY_S
         connects = seen.replica.get("Slave_IO_Running") != "No" and seen.replica.get("Last_IO_Errno") != "1045"
         # The address changes when a link is cut. The server would go on trying the old one.
-        is_aimed = seen.replica.get("Master_Host") == (self._server.given.certified.get(node) or address)
+        is_aimed = seen.replica.get("Master_Host") == self._server.access.choose_host(node, address)
         if self.source == lead.server_id and is_aimed and (self.streaming or connects) and not _is_torn(seen):
             self._leaving = None
             if due and not (seen.applies or self.paused):

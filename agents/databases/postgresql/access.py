@@ -8,15 +8,18 @@ from collections.abc import Callable, Mapping
 from pathlib import Path
 from typing import Final
 
+from agents.common.formats.replication_record import PENDING_TLS
 from agents.databases import certificates, listening
-from agents.databases.certificates import BY_PASSWORD, OF_CLUSTER, Certificate
+from agents.databases.certificates import BY_PASSWORD, NO_TLS, OF_CLUSTER, Certificate
 from agents.databases.postgresql.parameters import Parameters
 from agents.keeper import membership
 from agents.keeper.account import privileged
 
 _PLACEHOLDER: Final = "ssl-cert-snakeoil.pem"
 """The certificate of Debian's package. All machines from one image have its key."""
-_IN_FORCE: Final = "SELECT current_setting('listen_addresses'), current_setting('ssl_cert_file')"
+_IN_FORCE: Final = (
+    "SELECT current_setting('listen_addresses'), current_setting('ssl_cert_file'), current_setting('ssl')"
+)
 
 
 class Access:
@@ -62,19 +65,19 @@ class Access:
 
     def keep(self, query: Callable[[str], list[list[str]]], reload: Callable[[], None], loaded: str) -> None:
         """Look after a running server. `loaded`: the time at which it has last read its files."""
-        given, follows = self._given, listening.follows_cluster(self._given.listen)
+        given = self._given
         if given.tls:
             self._certificate.keep(reload)
-        if not (given.tls or follows) or self._judged == (occasion := (loaded, self._links())):
+        links = self._links() if given.tls or listening.follows_cluster(given.listen) else ()
+        if self._judged == (occasion := (loaded, links)):
             return
-        [[bound, file]] = query(_IN_FORCE)
-        is_ours = file == str(self._certificate.own)
-        self.shown = "" if not given.tls else OF_CLUSTER if is_ours else BY_PASSWORD
-        outdated = {
-            "listen_addresses": follows and bound != self.choose_addresses(),
-            "ssl_cert_file": is_ours and self._site_has_certificate(),
-        }
-        self.pending, self._judged = tuple(name for name in outdated if outdated[name]), occasion
+        [[bound, file, ssl]] = query(_IN_FORCE)
+        is_ours, has_tls = file == str(self._certificate.own), given.tls and ssl == "on"
+        self.shown = NO_TLS if not has_tls else OF_CLUSTER if is_ours else BY_PASSWORD
+        pending = listening.pending(bound, self.choose_addresses(), "listen_addresses")
+        if given.tls and (not has_tls or is_ours == self._site_has_certificate()):
+            pending += ("ssl_cert_file" if has_tls and is_ours else PENDING_TLS,)
+        self.pending, self._judged = pending, occasion
 
     def verifying(self, node: str, address: str) -> dict[str, str]:
         """Return the fields of a connection string that protect the way to a node's server.
@@ -82,7 +85,7 @@ class Access:
         With channel binding, the server proves that it knows the password, and that the certificate is its own
         (RFC 5802, 6). That verifies a site's certificate, whoever has issued it.
         """
-        if not self._given.tls:
+        if not self._given.tls or self.others.get(node) == NO_TLS:
             return {}
         if self.others.get(node) == BY_PASSWORD:
             # With a file of authorities in the user's home, libpq would verify the issuer, too.

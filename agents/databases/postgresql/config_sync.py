@@ -37,6 +37,7 @@ class ConfigSync:
         self._session: object = None
         self._hba = Path()
         self._inspected_s = 0.0
+        self._has_tls = True
         self._tried: object = None
         self._loaded: object = None
         self._limits: dict[str, int] = {}
@@ -46,9 +47,10 @@ class ConfigSync:
         server, is_new = self._server, self._session is not self._server.connection
         if is_new:
             self._hba, self._session = Path(server.query("SHOW hba_file")[0][0]), server.connection
+            self._has_tls = server.query("SHOW ssl")[0][0] == "on"
         # Others write pg_hba.conf, too, and one of them may be at it.
         may_write = not hands_off and (is_new or is_settled(self._hba, self._clock.epoch_s()))
-        if may_write and server.settings.admit(self._hba, addresses):
+        if may_write and server.settings.admit(self._hba, addresses, has_tls=self._has_tls):
             server.reload()
         if is_new or self._clock.steady_s() > self._inspected_s + INSPECT_S:
             self._inspected_s = self._clock.steady_s()

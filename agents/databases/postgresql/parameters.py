@@ -81,9 +81,12 @@ class Parameters(CommonParameters):
     listen: str = parameter(
         "PostgreSQL's listen_addresses. The word cluster stands for loopback and the links, as in: cluster,192.0.2.101",
         default="*",
+        reloadable=True,
     )
     tls: bool = parameter(
-        "Replicate only over TLS, and verify the primary. A server without a certificate gets one", default=False
+        "Replicate only over TLS, and verify the primary. A server without a certificate gets one",
+        default=False,
+        reloadable=True,
     )
     port: int = parameter("The TCP port, on all nodes", default=5432, least=1, most=65535, unique=True)
     bindir: str = parameter("The folder of postgres and pg_rewind. Default: the package's, or by PATH", default="")

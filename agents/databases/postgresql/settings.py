@@ -95,8 +95,8 @@ class Settings:
         wanted = _changed(read(self._file), tuple(values.items()), frozenset(removed))
         return wanted is not None and _write_lines(self._file, wanted)
 
-    def admit(self, hba: Path, addresses: Iterable[str]) -> bool:
-        """Let the nodes and the clients log in. Return whether the file has changed.
+    def admit(self, hba: Path, addresses: Iterable[str], *, has_tls: bool = True) -> bool:
+        """Let the nodes and the clients log in. Return whether the file has changed. `has_tls`: of the server.
 
         The first line that matches decides. So those for clients come last, and the administrator's own outrank them.
         """
@@ -104,7 +104,7 @@ class Settings:
         if found == self._admitted:
             return False
         role = f'"{self._given.replication_user}"'
-        kind = "hostssl" if self._given.tls else "host"
+        kind = "hostssl" if self._given.tls and has_tls else "host"
         nodes = [_rule(kind, "replication,postgres", role, each) for each in found[1]]
         clients = [_rule("host", "all", "all", each) for each in self._given.clients.split()]
         lines = found[0].splitlines()

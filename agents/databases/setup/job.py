@@ -12,6 +12,17 @@ AGENTS: Final = {
 """The kinds of databases, with the types of resources that run them."""
 ONE_ADDRESS: Final = "limit of one address"
 """A key of `Found.settings`: the server listens at one address, or at all."""
+UNNAMED: Final = "certificate without its name"
+"""A key of `Found.settings`: the other servers could not verify the site's certificate of MariaDB."""
+ONLY_EVERYWHERE: Final = (
+    "MariaDB before 10.11 can only listen on all addresses. Upgrade it, or close its port to strangers in the "
+    "firewall, and add"
+)
+NO_NAME: Final = (
+    "no standby could verify MariaDB's ssl_cert, because none of its names leads to this node on the cluster's link. "
+    "Add the node's name or that address to the certificate, or set"
+)
+"""Each command ends these two with its own option."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -48,3 +59,28 @@ class Room:
 
     size_bytes: int
     free_bytes: int
+
+
+@dataclass(frozen=True, slots=True)
+class Doors:
+    """How a database of the cluster is reached. `theirs`: the addresses in the server's own files."""
+
+    ports: Sequence[str]
+    theirs: str
+    problems: Sequence[str] = ()
+    peer_port: str = ""
+    """The port that Redis needs for TLS."""
+
+
+@dataclass(frozen=True, slots=True)
+class Reach:
+    """What a machine has found for `crm cluster secure`."""
+
+    problems: Sequence[str] = ()
+    locked_out: Sequence[Sequence[str]] = ()
+    """The connections that a database would no longer get, each as its own address and the client's."""
+    port: str = ""
+    clients: Sequence[str] = ()
+    """Those of NFS."""
+    networks: Sequence[str] = ()
+    """The machine's networks that have an address of the service."""

@@ -17,12 +17,14 @@ from agents.checks.settings import Settings
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
 from agents.common.process import programs
+from agents.databases import listening
 from agents.databases.mariadb import tls
 from agents.databases.mariadb.copying import size_of_copy
 from agents.databases.mariadb.data_folder import is_used
 from agents.databases.mariadb.options import INCLUDED_FOLDERS, PACKAGES, SEVERAL_ADDRESSES, Options
 from agents.databases.mariadb.parameters import DEFAULT_FOLDER
-from agents.databases.setup.job import ONE_ADDRESS, Found, Job, Room
+from agents.databases.setup import network
+from agents.databases.setup.job import NO_NAME, ONE_ADDRESS, ONLY_EVERYWHERE, UNNAMED, Doors, Found, Job, Room
 from agents.databases.setup.server import ENABLED_UNITS, Server, earlier_cluster, started_at_boot
 from agents.keeper import set_aside
 from agents.keeper.account import Account
@@ -49,13 +51,34 @@ def inspect(job: Job) -> Found:
         shared["keys for encrypted tables"] = describe_keys(options, server)
     except OSError as error:
         problems.append(f"{server.user} cannot read its file_key_management_filename: {error}")
-    if options.values.get("ssl_cert"):
-        try:
-            tls.find_authority(options.values, server.folder)
-        except AgentFailure as obstacle:
-            problems.append(str(obstacle))
+    try:
+        shared |= {} if _is_named(options, server.folder, job) else {UNNAMED: "yes"}
+    except AgentFailure as obstacle:
+        problems.append(str(obstacle))
     shared |= {ONE_ADDRESS: "yes"} if options.release < SEVERAL_ADDRESSES else {}
     return Found(problems, shared, is_used(server.folder), bool(server.processes()))
+
+
+def _is_named(options: Options, folder: Path, job: Job) -> bool:
+    """Return whether a name in the site's certificate, if any, leads to this node. Raise AgentFailure."""
+    if not options.values.get("ssl_cert"):
+        return True
+    names, links = tls.describe(options.values, folder).names, network.own_links(job)
+    host = tls.choose_host(job.node, links[0] if links else "", names, ())
+    if host in links:
+        return host in names
+    # A node's own name often leads to loopback, but only on that node.
+    return host.partition(".")[0] == job.node.partition(".")[0] or network.leads_to(names, links)
+
+
+def describe_access(parameters: Mapping[str, str], job: Job) -> Doors:
+    options, problems = Options(parameters.get("config", ""), parameters.get("bindir", "")), []
+    if options.release < SEVERAL_ADDRESSES and listening.follows_cluster(parameters["listen"]):
+        problems.append(f"{ONLY_EVERYWHERE} --listen '*'")
+    is_settled = parameters.get("certificate_names") or parameters.get("tls")
+    if not is_settled and not _is_named(options, _folder(parameters), job):
+        problems.append(f"{NO_NAME} the parameter certificate_names: crm help agents/mariadb")
+    return Doors([parameters.get("port", "3306")], options.values.get("bind_address", ""), problems)
 
 
 def _has_data(folder: Path) -> bool:

@@ -78,6 +78,14 @@ def names_beside_links(job: Job) -> Iterator[str]:
             )
 
 
+def own_links(job: Job) -> list[str]:
+    return list(_read_links(job).get(job.node, {}).values())
+
+
+def leads_to(names: Iterable[str], addresses: Iterable[str]) -> bool:
+    return not set(addresses).isdisjoint(address for name in names for address in _addresses_of(name))
+
+
 def _read_links(job: Job) -> links.Hosts:
     with suppress(OSError):
         return links.hosts_in(json.loads(Path(job.run_dir, "resolved.json").read_bytes()))

@@ -22,7 +22,7 @@ from agents.databases.postgresql.data_folder import SKIPPED, DataFolder, relink
 from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.settings import is_ours
 from agents.databases.setup import network
-from agents.databases.setup.job import Found, Job, Room
+from agents.databases.setup.job import Doors, Found, Job, Room
 from agents.databases.setup.server import ENABLED_UNITS, Server, earlier_cluster, started_at_boot
 from agents.keeper import set_aside
 from agents.keeper.account import Account
@@ -129,6 +129,15 @@ def lasting(parameters: Mapping[str, str]) -> Result:
     )
 
 
+def describe_access(parameters: Mapping[str, str], _: Job) -> Doors:
+    given = _given(parameters)
+    account, theirs = Account(given.user), ""
+    if presence.exists(given.notes_dir):  # Another data folder hides the agent's own line.
+        with account.acting():
+            theirs = _setting(given, account, "listen_addresses", "-c", f"data_directory={given.notes_dir}")
+    return Doors([parameters.get("port", "5432")], theirs)
+
+
 def _first_complaint(output: str) -> str:
     """Return the first line about a wrong setting. An absent file of `include_if_exists` is only mentioned."""
     lines = output.splitlines()
@@ -136,8 +145,8 @@ def _first_complaint(output: str) -> str:
     return re.split("(?:LOG|FATAL): +", line)[-1]
 
 
-def _setting(given: Parameters, account: Account, name: str) -> str:
-    place = ("-D", given.pgdata, "-c", f"config_file={given.config_path}")
+def _setting(given: Parameters, account: Account, name: str, *options: str) -> str:
+    place = ("-D", given.pgdata, "-c", f"config_file={given.config_path}", *options)
     return account.run(given.programs_dir / "postgres", "-C", name, *place).rpartition("\n")[2]
 
 

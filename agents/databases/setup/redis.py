@@ -22,7 +22,7 @@ from agents.common.linux import presence
 from agents.common.process import programs
 from agents.databases import listening
 from agents.databases.setup import redis_access, redis_log
-from agents.databases.setup.job import Found, Job
+from agents.databases.setup.job import Doors, Found, Job
 from agents.databases.setup.server import ENABLED_UNITS, Server, is_free, reach, started_at_boot
 from agents.runner.host import StepError, need, run
 
@@ -32,16 +32,16 @@ _CONFIGS: Final = ("{0}/{0}.conf", "{0}.conf", "{0}/default.conf")
 _ERROR: Final = re.compile(r"(\(error\) )?[A-Z]{3,} .*")
 """Before version 6.2, the client has no exit code for an error."""
 _DAY_S: Final = 86_400
+TLS_SINCE: Final = 6
 MAX_INCLUDES: Final = 8
 """Depth of files that include each other."""
 _PLAIN: Final = re.compile(r"""[^\s"'\\]*""")
 """The agent takes the password from the file as it stands, so it must not need quotes."""
+_PRIVATE: Final = "include {access}\ntls-port {port}\ntls-replication yes"
 _SETTINGS: Final = """# The cluster starts Redis with this file. Your own settings belong into the included one.
 include {theirs}
 dir {folder}
-include {access}
-tls-port {port}
-tls-replication yes
+{private}
 requirepass {password}
 masterauth {password}
 supervised no
@@ -244,6 +244,27 @@ def keep_access(node: str, listen: str, change: Callable[[str, str], object]) ->
     return _theirs()
 
 
+def convert(node: str, listen: str, configured_port: Callable[[], str]) -> None:
+    """Let a file from the wizard of 0.6.0 use TLS and the files of `keep_access`, once the resource has that port."""
+    if not presence.exists(_ours()) or redis_access.FILE in (text := _ours().read_text(encoding="utf-8")):
+        return
+    server, port = _server(), redis_access.replication_port(settings(_theirs()))
+    if configured_port() == port:
+        (access := _access(server, node)).write(listen)
+        lines = [line for line in text.splitlines() if not line.startswith("bind ")]
+        server.write(_ours(), "\n".join((*lines, _private(access, port), "")))
+        run("sync", "--file-system", _ours())
+
+
+def describe_access(_: Mapping[str, str], __: Job) -> Doors:
+    own = settings(_theirs())
+    port, is_converted = redis_access.replication_port(own), redis_access.FILE in _ours().read_text(encoding="utf-8")
+    problems = list(_of_tls(own, port, running=is_converted))
+    if int(_version().partition(".")[0]) < TLS_SINCE:
+        problems.append(f"Redis {_version()} has no TLS; expected version {TLS_SINCE} or newer")
+    return Doors([own.get("port", "6379"), port], own.get("bind", ""), problems, port)
+
+
 def _access(server: Server, node: str) -> redis_access.Access:
     return redis_access.Access(server.folder, server.user, node, settings(_theirs()))
 
@@ -327,10 +348,12 @@ def _configure(server: Server, job: Job, password: str) -> None:
     _ours().parent.mkdir(exist_ok=True)
     server.write(
         _ours(),
-        _SETTINGS.format(
-            access=shlex.quote(str(access.file)), theirs=_theirs(), folder=folder, password=password, port=port
-        ),
+        _SETTINGS.format(private=_private(access, port), theirs=_theirs(), folder=folder, password=password, port=port),
     )
+
+
+def _private(access: redis_access.Access, port: str) -> str:
+    return _PRIVATE.format(access=shlex.quote(str(access.file)), port=port)
 
 
 def _start(server: Server, config: Path, *options: str) -> None:

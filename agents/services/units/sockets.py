@@ -1,6 +1,7 @@
 """Lists the sockets that listen on this machine. A trial bind could take a port from a service that starts."""
 
 import re
+from collections.abc import Iterable
 from pathlib import Path
 from typing import NamedTuple
 
@@ -28,6 +29,13 @@ class Listener(NamedTuple):
 def listeners(*, udp: bool = False) -> list[Listener]:
     lines = run("ss", "-Hlunp" if udp else "-Hltnp").splitlines()
     return [Listener(*place(line.split()[3]), tuple(re.findall(r"pid=(\d+)", line))) for line in lines]
+
+
+def connections(ports: Iterable[str]) -> set[tuple[str, str]]:
+    """Return the own address and the client's for the connections to these TCP ports, also for those that end."""
+    wanted = set(map(int, ports))
+    pairs = (map(place, line.split()[3:5]) for line in run("ss", "-Htn", "state", "connected").splitlines())
+    return {(own, client) for (own, port), (client, _) in pairs if port in wanted}
 
 
 def place(text: str) -> tuple[str, int]:

@@ -18,6 +18,7 @@ from crm.cib.records import slow_stops
 from crm.cib.validation.member_names import misnamed
 from crm.cib.windows import Scope, windows
 from crm.config.releases import is_older
+from crm.health import exposures
 from crm.health.codes import ROWS, Code
 from crm.health.finding import Finding, worst_first
 from crm.health.remedy import Remedy, Step
@@ -96,6 +97,7 @@ def read(state: ClusterState, about: StatusAnswer, *, quorate: bool, live: bool)
     found.extend(
         promotion.read(state, {each.subject for each in found if each.code in ROWS[Code.NO_PROMOTABLE_STANDBY].becomes})
     )
+    found.extend(each.finding for each in exposures.find(state))
     found.extend(routes.read(state))
     found.extend(names.read(state))
     found.extend(maintenance_pages.read(state))

@@ -30,7 +30,7 @@ ALLOWED: Final[Mapping[str, str]] = {
     "fencing": "check history setup",
     "alert": "add",
     "maintenance": "check",
-    "cluster": "check wait wait_for_startup status health metrics links quorum serve-alone",
+    "cluster": "check wait wait_for_startup status health metrics links quorum secure serve-alone",
     "history": "latest transitions transition resource node log info events peinputs show diff wdiff",
     "ra": "classes providers list info meta",
     "cib": "use list diff history rollback commit version",

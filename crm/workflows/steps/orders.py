@@ -18,6 +18,7 @@ from msgspec import structs
 from agents.common.formats.step_values import UNIT_NAME
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.databases.setup.job import AGENTS
 from agents.services.compose import facts as compose
 from agents.services.guests import facts as guests
 from agents.storage.drbd import facts as drbd
@@ -125,6 +126,20 @@ class Name(Order, frozen=True):
         return {**self.to_json(), "member": node}
 
 
+class Access(Order, frozen=True):
+    """`agents.databases.setup.exposure.inspect` explains these fields."""
+
+    service: str
+    parameters: dict[str, str]
+    servers: Lines = ()
+    addresses: Lines = ()
+
+    def to_member(self, node: str) -> Values:
+        if self.service not in (services := (*AGENTS, "nfs")):
+            raise ApiError(errors.BAD_REQUEST, f"service is {self.service!r}; expected one of {', '.join(services)}")
+        return {**self.changed(addresses=[*map(address, self.addresses)]).to_json(), "node": node}
+
+
 class Folders(Order, frozen=True):
     paths: Lines = ()
     exclude: Lines = ()
@@ -187,6 +202,7 @@ OF_PROGRAM: Final[dict[table.Program, type[Order]]] = {
     table.DISCOVERY: Discovery,
     table.GUEST: Guest,
     table.NAME: Name,
+    table.ACCESS: Access,
     table.FOLDERS: Folders,
     table.LEDGER: Ledger,
     table.VOLUME: Volume,

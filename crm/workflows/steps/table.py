@@ -54,6 +54,7 @@ ARRIVAL_STEPS: Final = {
 """The daemons run these by themselves, and no client can ask for them."""
 FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step")
 DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
+ACCESS: Final = Program("agents.databases.setup.exposure", "access.step")
 FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
 
 _FENCING_LOOKS: Final = tuple(Step(FENCING, name, LOOK_S) for name in ("look", "disk", "arbiter"))
@@ -123,6 +124,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(FENCING, "driver", 55, "made {node} load the driver of {watchdog} at each start"),
         Step(FENCING, "watch", 55, "started vigil-sbd for {disk} on {node}"),
     ),
+    "access.inspect": (Step(ACCESS, "inspect", 50),),
     "database.inspect": (Step(DATABASE, "inspect", 50),),
     "database.room": (Step(DATABASE, "room", 50),),
     "database.prepare": (

@@ -47,9 +47,10 @@ primitive {id} ocf:vigil:PostgreSQL \\
     + """%% replication=sync: sync; or strict, which stops writes without a standby
 %% folder? /srv/mysql: the data, if they are not where the server's options say
 %% read_ip? 192.0.2.103: an address for reading, on a standby if one is current
+%% certificate_names? "n1=db1.example.com n2=db2.example.com": the names in your certificates, if Vigil finds none
 primitive {id} ocf:vigil:MariaDB \\
   params [[datadir={folder}]] [[port={port}]] [[first_primary={primary}]] replication={replication} password=lrm:// \\
-    [[listen={bound}]] tls=true \\
+    [[listen={bound}]] tls=true [[certificate_names={certificate_names}]] \\
 """
     + _WITH_KEEPER,
     "redis": "Redis with standbys and an address\n%% id=cache: what the names begin with"

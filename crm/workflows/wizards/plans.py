@@ -18,7 +18,7 @@ from agents.common import secrecy
 from agents.common.foreign_text import command_line
 from agents.common.formats import routing_attributes as routing
 from agents.databases import listening
-from agents.databases.setup.job import ONE_ADDRESS, Found, Room
+from agents.databases.setup.job import NO_NAME, ONE_ADDRESS, ONLY_EVERYWHERE, UNNAMED, Found, Room
 from agents.keeper import set_aside
 from agents.keeper.rules import Mode as Replication
 from crm.admin.editing.configuration import Configuration, ConfigurationError, Mode
@@ -70,6 +70,7 @@ def plan(target: Target, recipe: Recipe, values: Mapping[str, str], mode: Mode =
     problems = [
         *_of_values(cib, given, choices(recipe.name)),
         *_of_listen(given["listen"], found),
+        *_of_certificates(given.get("certificate_names", ""), found),
         *_of_cluster(cib, found),
         *_of_servers(found, given["primary"]),
     ]
@@ -238,10 +239,12 @@ def _of_listen(listen: str, found: Mapping[str, Found]) -> Iterator[str]:
     if not all(map(listening.is_address, listening.split(listen))):
         yield f"listen is {listen!r}; expected IP addresses, or *"
     for node in (node for node, each in found.items() if ONE_ADDRESS in each.settings):
-        yield (
-            f"{node}: MariaDB before 10.11 can only listen on all addresses. Upgrade it, or close its port to "
-            "strangers in the firewall, and add listen='*'"
-        )
+        yield f"{node}: {ONLY_EVERYWHERE} listen='*'"
+
+
+def _of_certificates(names: str, found: Mapping[str, Found]) -> Iterator[str]:
+    for node in (node for node, each in found.items() if UNNAMED in each.settings and not names):
+        yield f"{node}: {NO_NAME} certificate_names=: crm help agents/mariadb"
 
 
 def _bound(given: Mapping[str, str]) -> str:

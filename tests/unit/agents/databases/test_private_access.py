@@ -8,7 +8,7 @@ import pytest
 from cryptography import x509
 
 from agents.databases import certificates, listening
-from agents.databases.certificates import BY_PASSWORD, OF_CLUSTER, Certificate
+from agents.databases.certificates import Certificate
 from agents.databases.mariadb import tls
 from agents.sdk import AgentFailure, Misconfigured
 from crm.config import credentials
@@ -111,15 +111,37 @@ def test_mariadb_tells_the_root_of_a_certificate_of_the_site(tmp_path):
         words = f"req -x509 -newkey rsa:2048 -nodes -subj /CN={name} -keyout {name}.key -out {name}.crt".split()
         subprocess.run(["openssl", *words, *more], cwd=tmp_path, check=True, capture_output=True)
     root = (tmp_path / "root.crt").read_text()
-    assert tls.authority_in(tls.find_authority({"ssl_cert": "root.crt"}, tmp_path)) == root
-    assert tls.authority_in(tls.find_authority({"ssl_cert": "db.crt", "ssl_ca": "root.crt"}, tmp_path)) == root
+    assert tls.describe({"ssl_cert": "root.crt"}, tmp_path) == (root, ("root",))
+    told = tls.describe({"ssl_cert": "db.crt", "ssl_ca": "root.crt"}, tmp_path).text()
+    assert tls.OfSite.parse(told) == (root, ("db",))
     with pytest.raises(AgentFailure, match="CN=root in ssl_ca"):
-        tls.find_authority({"ssl_cert": "db.crt"}, tmp_path)
+        tls.describe({"ssl_cert": "db.crt"}, tmp_path)
 
 
 @pytest.mark.parametrize(
-    ("shown", "expected"), [(OF_CLUSTER, ("cluster", 1)), (BY_PASSWORD, ("", 1)), ("MIIB", ("site", 0))]
+    ("names", "own", "host"),
+    [
+        (("n1", "10.0.0.1"), (), "10.0.0.1"),
+        (("db.example.com", "n2.example.com", "N1.example.com"), ("N1.example.com",), "N1.example.com"),
+        (("*.example.com",), ("*.example.com",), "n1.example.com"),
+        (("db.example.com", "db1.example.com"), ("db.example.com", "db2.example.com"), "db1.example.com"),
+        (("db.example.com",), ("db.example.com",), "10.0.0.1"),
+        (("10.0.0.9",), (), "10.0.0.1"),
+    ],
 )
-def test_a_standby_of_mariadb_verifies_what_its_primary_shows(shown, expected):
-    found = tls.verifying("10.0.0.1", shown, "cluster", "site")
-    assert (found["MASTER_SSL"], found["MASTER_SSL_CA"], found["MASTER_SSL_VERIFY_SERVER_CERT"]) == (1, *expected)
+def test_a_standby_of_mariadb_connects_to_a_name_of_its_primary_alone(names, own, host):
+    assert tls.choose_host("n1", "10.0.0.1", names, own) == host
+
+
+@pytest.mark.parametrize(
+    ("bound", "wanted", "reasons"),
+    [
+        ("*", "*", ()),
+        ("::1,10.0.0.1", "10.0.0.1,::1", ()),
+        ("*", "10.0.0.1", ("fewer addresses",)),
+        ("10.0.0.1", "10.0.0.1,10.0.0.2", ("bind",)),
+        ("10.0.0.1", "*", ("bind",)),
+    ],
+)
+def test_a_server_needs_a_restart_for_other_addresses(bound, wanted, reasons):
+    assert listening.pending(bound, wanted, "bind") == reasons

@@ -8,11 +8,12 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from agents.databases.setup import redis
-from agents.databases.setup.job import ONE_ADDRESS, Found, Room
+from agents.databases.setup.job import ONE_ADDRESS, UNNAMED, Found, Room
 from agents.keeper.rules import PRIMARY_SCORE
 from agents.runner.host import StepError
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
+from crm.admin.verbs import attributes
 from crm.admin.verbs.documents import DocumentTarget
 from crm.cib import xml
 from crm.forecast.review.unserved_addresses import unserved_addresses
@@ -170,3 +171,27 @@ def test_a_database_gets_no_address_at_which_it_does_not_listen(name, changed):
     [error] = unserved_addresses(site(text), moved)
     assert error.message.endswith("crm resource param db set listen cluster,192.0.2.9,192.0.2.8,192.0.2.7")
     assert [*unserved_addresses(site(""), site(text)), *unserved_addresses(moved, moved)] == []
+
+
+def test_a_running_database_gets_a_new_address_only_after_its_restart():
+    def site(text, **told):
+        configuration = Configuration(xml.empty())
+        configuration.apply(parse(NODES + text), Mode.CREATE)
+        cluster = DocumentTarget(configuration.root, check=False)
+        for name, value in {"replication-db": "entitled", **told}.items():
+            attributes.put(cluster, attributes.transient("n1", name), value)
+        return cluster.load()
+
+    before, after = plan().text, plan(read_ip="192.0.2.8").text
+    prepared = plan(listen="192.0.2.8").text
+    for base in (site(before), site(prepared, **{"db-pending": "listen_addresses"})):
+        [error] = unserved_addresses(base, site(after))
+        assert error.message.endswith("crm database restart db")
+    assert not list(unserved_addresses(site(prepared), site(after)))
+
+
+def test_mariadb_needs_a_name_in_the_certificate_of_a_site():
+    unnamed = {"n2": Found((), {**SETTINGS, UNNAMED: "yes"})}
+    with pytest.raises(recipes.WizardError, match="n2: no standby could verify"):
+        plan("mariadb", found=unnamed)
+    assert "certificate_names=unchecked" in plan("mariadb", found=unnamed, certificate_names="unchecked").text
