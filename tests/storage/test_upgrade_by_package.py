@@ -213,12 +213,16 @@ def list_states(messages: list[dict[str, Any]], finding: str) -> list[str]:
     return [each["state"] for each in messages if finding in each["findings"].split()]
 
 
+EXPOSED = ("traffic-readable", "open-to-everybody")
+"""The findings of a database from 0.6.0."""
+
+
 def is_judged(message: dict[str, Any], opened: list[str]) -> bool:
     """The alerts that the test has opened count, and all needless ones of the new release.
 
     A maintenance leaves the old keepers running, and on a slow host these machines really are held up.
     """
-    is_due = message["code"] in ("older-keeper", "node-held-up", "check-overdue")
+    is_due = message["code"] in ("older-keeper", "node-held-up", "check-overdue", *EXPOSED)
     return not set(opened).isdisjoint(message["findings"].split()) or not (is_due or message["version"] == "0.6.0")
 
 

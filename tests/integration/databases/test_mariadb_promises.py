@@ -9,6 +9,8 @@ import pymysql
 import pytest
 from bare_mariadb import copies, group_of, halt, kept, session, write_unseen
 
+from agents.databases.certificates import Certificate
+
 pytestmark = [
     pytest.mark.integration,
     pytest.mark.extended,
@@ -469,3 +471,33 @@ def test_a_certificate_for_a_host_name_is_used_and_verified_on_request(names):
         group.switch(old, new)  # Newer servers do not verify 127.0.0.1.
         group.until(lambda: "SSL" in old.sight.problem if names else old.sight.encrypted)
         assert old.sight.streaming is not bool(names)
+
+
+def certify(node, address, issuer):
+    """Give a node a certificate for an address, from an authority that is made at its first use."""
+    request, root = "openssl req -x509 -newkey rsa:2048 -nodes", node.group.home / issuer
+    node.shell(
+        f"""test -e {root}.crt || {request} -subj /CN={issuer} -keyout {root}.key -out {root}.crt
+        {request} -subj '/CN=a database' -addext subjectAltName=IP:{address} -CA {root}.crt -CAkey {root}.key \\
+            -keyout key -out cert; cp {root}.crt authority; chmod 644 key"""
+    )
+    node.configure(f"ssl_key = {node.home}/key", f"ssl_cert = {node.home}/cert", f"ssl_ca = {node.home}/authority")
+
+
+@pytest.mark.parametrize("fault", ["none", "another name", "another issuer"])
+def test_a_standby_follows_no_primary_with_a_wrong_certificate(fault, monkeypatch):
+    monkeypatch.setattr(Certificate, "renew", lambda _: False)  # These keepers have no cluster with a key.
+    with group_of(tls="true") as group:
+        old, new = group
+        certify(old, old.address, "site")
+        certify(new, "127.0.0.9" if fault == "another name" else new.address, "site")
+        group.begin()
+        group.until(lambda: new.sight.encrypted and "db-certificate" in new.attributes)
+        if fault == "another issuer":  # Its keeper tells of the new file, but its server still shows the former one.
+            told = new.attributes["db-certificate"]
+            certify(new, new.address, "other")
+            group.until(lambda: new.attributes["db-certificate"] != told)
+        group.switch(old, new)
+        group.until(lambda: old.sight.streaming or "SSL" in old.sight.problem)
+        assert old.sight.streaming is (fault == "none")
+        assert old.sight.encrypted or not old.sight.streaming

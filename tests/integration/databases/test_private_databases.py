@@ -14,7 +14,7 @@ pytestmark = [
 ]
 IP, OTHER = f"{SUBNET}.101", "198.51.100.7"
 OWN_CERTIFICATE = """cd /etc/ssl; openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=of-the-site-$(hostname) \
-    -keyout site.key -out site.crt 2>/dev/null; chown {user} site.key; sync site.*"""
+    -addext subjectAltName=DNS:$(hostname) -keyout site.key -out site.crt 2>/dev/null; chown {user} site.key; sync site.*"""
 
 
 class PostgreSQL:

@@ -47,7 +47,7 @@ class Members(Cluster):
         restored = frozenset(name for name, own in values.items() if own.get("db-take-over") == "restore")
         own = values[self._given.node]
         view = View(tuple(values), frozenset(values), group.record, version, reports, own, restored=restored)
-        return view._replace(maintenance=group.maintenance)
+        return view._replace(maintenance=group.maintenance, values=values)
 
     def _hosts(self) -> dict[str, dict[int, str]]:
         return {name: {0: node.address} for name, node in self._group.nodes.items()}
