@@ -20,6 +20,7 @@ from crm.shell.commandline.help_page import GroupedHelp
 from crm.shell.lab import cluster, layout
 from crm.shell.lab.client import ask
 from crm.shell.lab.configuration import timers_for
+from crm.shell.lab.disk_images import ImageChange
 from crm.shell.lab.layout import Lab, LabError, ProviderName, TieBreaker, Timers
 from crm.shell.lab.provider.faults import LASTING, Fault
 from crm.shell.lab.provider.server import DIALECTS
@@ -30,12 +31,16 @@ lazy from crm.shell.lab.demo import tour
 app = typer.Typer(cls=GroupedHelp, help="Clusters on this machine: real nodes, faults on demand.", no_args_is_help=True)
 FORM_LIMIT_S = 60.0
 MAX_PROVIDER_S = 3600
-_DISK_WORDS = {
+_DISK_WORDS: dict[StrEnum, str] = {
     DiskFault.FAIL: "fails",
     DiskFault.HANG: "hangs",
     DiskFault.READ_ONLY: "is read-only",
     DiskFault.RESUME: "does not hang",
+    ImageChange.SNAPSHOT: "has a new snapshot",
+    ImageChange.ROLL_BACK: "is as it was at its snapshot",
+    ImageChange.EMPTY: "is as it was before the first boot",
 }
+DiskChoice = StrEnum("DiskChoice", {each.name: each.value for each in _DISK_WORDS})  # type: ignore[misc]
 _QUORUM_DISK_WORDS = {QuorumDiskFault.FAIL: "fails", QuorumDiskFault.HANG: "hangs", QuorumDiskFault.RESUME: "works"}
 
 
@@ -321,8 +326,22 @@ def pause(node: NodeArgument, name: Name = "lab") -> None:
 
 @app.command()
 @_refusals
+def hang(
+    node: NodeArgument,
+    process: Annotated[str, typer.Argument(help="Its name, such as vigil-crm, its id, or a part of its command.")],
+    name: Name = "lab",
+) -> None:
+    """Freeze one process of a node."""
+    lab = layout.load(name)
+    cluster.check_node(lab, node)
+    found = ask(lab, "hang", node=node, process=process)
+    typer.echo(f"{node}: process {found['pid']} ({found['name']}) hangs")
+
+
+@app.command()
+@_refusals
 def resume(node: NodeArgument, name: Name = "lab") -> None:
-    """Let a paused node continue."""
+    """Let a paused node or a hung process continue."""
     lab = layout.load(name)
     cluster.check_node(lab, node)
     typer.echo(f"{node}: {ask(lab, 'resume', node=node)['resumed']} processes go on")
@@ -345,8 +364,11 @@ def cable(node: NodeArgument, state: CableState, name: Name = "lab") -> None:
 
 @app.command()
 @_refusals
-def disk(node: NodeArgument, fault: DiskFault, name: Name = "lab") -> None:
-    """Let a node's disk fail, hang or turn read-only, until its next boot. Resume ends a hang."""
+def disk(node: NodeArgument, fault: DiskChoice, name: Name = "lab") -> None:
+    """Let a node's disk fail, hang or turn read-only, until its next boot. Resume ends a hang.
+
+    Snapshot copies the disk. While the node is off, roll-back puts that copy in its place, and empty a new disk.
+    """
     lab = layout.load(name)
     cluster.check_node(lab, node)
     ask(lab, "disk", node=node, fault=fault)

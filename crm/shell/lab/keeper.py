@@ -26,7 +26,8 @@ from collections.abc import Awaitable, Callable
 from pathlib import Path
 from typing import Any
 
-from crm.shell.lab import layout, machine
+from crm.shell.lab import layout, machine, one_process
+from crm.shell.lab.disk_images import ImageChange
 from crm.shell.lab.layout import Isolation, Lab, LabError, TieBreaker
 from crm.shell.lab.machine import MachineNode
 from crm.shell.lab.node_init import STOP_LIMIT_S
@@ -83,6 +84,7 @@ class Keeper:
             "crash": self._crash,
             "crash-all": self._crash_all,
             "pause": self._pause,
+            "hang": self._hang,
             "resume": self._resume,
             "stop-vigild": self._tell_init,
             "start-vigild": self._tell_init,
@@ -277,6 +279,15 @@ class Keeper:
                 os.kill(pid, signal.SIGSTOP)
         return {"stopped": len(pids), "at": time.time()}
 
+    async def _hang(self, request: Reply) -> Reply:
+        node = self.nodes[request["node"]]
+        if not node.powered:
+            raise LabError(f"{request['node']} is off")
+        processes = one_process.describe(pid for pid in node.pids() if pid != node.init_pid)
+        found = one_process.choose(processes, request["process"])
+        os.kill(found.pid, signal.SIGSTOP)
+        return {"pid": found.own_pid, "name": found.name, "at": time.time()}
+
     async def _resume(self, request: Reply) -> Reply:
         node = self.nodes[request["node"]]
         pids = node.pids()
@@ -369,7 +380,10 @@ class Keeper:
         if not isinstance(node, MachineNode):
             raise LabError("a disk that can fail needs machine isolation")
         async with self.locks[request["node"]]:
-            await node.break_disk(DiskFault(request["fault"]))
+            if request["fault"] in ImageChange:
+                await node.change_image(ImageChange(request["fault"]))
+            else:
+                await node.break_disk(DiskFault(request["fault"]))
         return {"at": time.time()}
 
     async def _quorum_disk(self, request: Reply) -> Reply:

@@ -25,7 +25,8 @@ from pathlib import Path
 from typing import Any
 
 from agents.common.linux.syscalls import pidfd_open
-from crm.shell.lab import systemd_init, volatile_disk
+from crm.shell.lab import disk_images, systemd_init, volatile_disk
+from crm.shell.lab.disk_images import ImageChange
 from crm.shell.lab.layout import (
     OUTSIDE_ADDRESS,
     POWER_ADDRESS,
@@ -267,6 +268,22 @@ class MachineNode:
         if self._disk is None or not self.powered:
             raise LabError(f"{self.name} is off")
         await asyncio.to_thread(self._disk.suffer, fault)  # A freeze first writes all that is cached.
+
+    async def change_image(self, how: ImageChange) -> None:
+        if not self._forgets:  # Only such a disk has the node's STATE_DIR, too.
+            raise LabError(f"{self.name} has no disk that can be copied or replaced (crm lab up --forgetting-disks)")
+        image = self.lab.disk(self.name)
+        if not self.powered:
+            await self._wait_for_disk()
+            await asyncio.to_thread(disk_images.change, image, how)
+        elif how is not ImageChange.SNAPSHOT:
+            raise LabError(f"{self.name} is on, and uses its disk. First cut its power (crm lab crash {self.name})")
+        else:
+            await self.break_disk(volatile_disk.DiskFault.HANG)
+            try:
+                await asyncio.to_thread(disk_images.change, image, how)
+            finally:
+                await self.break_disk(volatile_disk.DiskFault.RESUME)
 
     async def power_off(self) -> None:
         """Cut the node's power. Return when all its processes have ended.

@@ -149,3 +149,21 @@ def test_a_new_folder_in_the_root_belongs_to_one_node_and_forgets(made):
         return sh(made, "n1", f"cat {folder}/*").split()
 
     assert any(left() == ["synced"] for _ in range(TRIES))
+
+
+@pytest.mark.extended
+def test_a_node_boots_from_its_snapshot_and_from_an_empty_disk(made):
+    def files_after(change):
+        crash(made)
+        made.ask("disk", node="n1", fault=change)
+        made.ask("power-on", node="n1")
+        made.wait_formed()
+        return sh(made, "n1", "ls /srv").split()
+
+    sh(made, "n1", "touch /srv/early")
+    made.ask("disk", node="n1", fault="snapshot")
+    sh(made, "n1", "touch /srv/late; sync -f /srv")
+    with pytest.raises(LabError, match="n1 is on"):
+        made.ask("disk", node="n1", fault="empty")
+    assert {"early", "late"}.intersection(files_after("roll-back")) == {"early"}
+    assert "early" not in files_after("empty")
