@@ -13,7 +13,7 @@ from folder_world import FAULTS, KNOWN_S, MAX_LAG_S, STEP_S, Life, World, live
 from keeper_cluster import Killed, main
 
 from agents.common.formats import replication_lag, replication_record
-from agents.common.formats.mirror_attributes import FOLLOWS_S, Condition
+from agents.common.formats.mirror_attributes import FOLLOWS_S, SILENT, Condition
 from agents.keeper.loop import CALM_S
 from agents.keeper.rest import POLL_S
 
@@ -193,6 +193,9 @@ class SleepyWorld(World):
         silent_s = self.now_s - since_s
         is_named = node.name in replication_record.parse(self.stored).standbys
         self.require(not is_named or silent_s <= MAX_LAG_S + 2 * ROUND_S, "notice", f"the record names {node.name}")
+        if is_named and silent_s > FOLLOWS_S + 2 * ROUND_S and not source.life.is_deaf:
+            told = source.attributes.get(SILENT.format("f"), "").split()
+            self.require(node.name in told, "notice", f"the source does not tell that {node.name} is silent")
         last = replication_lag.parse(node.attributes.get(f"{replication_lag.PREFIX}f", ""))
         if not last or last.lag_s is None or node.life.is_deaf or node.life.is_frozen:
             return

@@ -11,6 +11,8 @@ from agents.common.foreign_text import command_line
 PORT: Final = 5470
 FOLLOWS_S: Final = 10
 """Lag up to which a spare is fit for a planned switch."""
+OUTDATED_S: Final = 30
+"""Age at which a spare's report of its lag proves nothing. A resting keeper renews it every 20 s."""
 MAX_LAG_S: Final = 60
 """Default of the lag beyond which a spare does not serve unasked."""
 STORE_RISK: Final = "A planned move keeps it whole, but after a crash its copy can be old or corrupt"
@@ -34,6 +36,8 @@ STORES: Final = "{}-stores"
 WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORES)
 MOVABLE: Final = "{}-movable"
 """Set if this spare differs from the primary, but has all of its files once the service has stopped."""
+SILENT: Final = "{}-silent"
+"""The spares that have confirmed nothing to this primary for `FOLLOWS_S`, whatever their own last reports say."""
 LOSS: Final = "{}-loss"
 """The `Loss` with which this primary has taken over. There is none after a planned move."""
 OVERRULED: Final = "{}-overruled"

@@ -124,7 +124,7 @@ class Keeper(Loop):
     def _quiet_role(self, sight: Sight) -> object:
         source, spare = self._source, self._spare
         if source and sight.record and self._end is None:
-            return self._fit(sight, sight.record)
+            return self._fit(sight, sight.record), self._silent(sight)
         if not spare or spare.as_of is None or spare.error or self._meter.is_awaited:
             return None
         if not sight.reports.get(spare.source, Report()).sending:
@@ -252,6 +252,12 @@ class Keeper(Loop):
     def _fit(self, sight: Sight, record: ReplicationRecord) -> tuple[str, ...]:
         named = record.standbys if record.database == self._copy.scope.digest else ()
         return rules.standbys(named, self._progress(), sight.running, self._given.max_lag, self._end)
+
+    def _silent(self, sight: Sight) -> list[str]:
+        """Return the spares of the record that are silent. The others count as behind anyway."""
+        named = sight.record.standbys if sight.record and self._end is None else ()
+        late = (node for node, each in self._progress().items() if each.lag_s > mirror_attributes.FOLLOWS_S)
+        return sorted(node for node in late if node in named)
 
     def _store_standbys(self, sight: Sight, record: ReplicationRecord) -> bool:
         fit, spares = self._fit(sight, record), self._progress()
@@ -468,6 +474,7 @@ class Keeper(Loop):
         public = {
             mirror_attributes.CONDITION: condition,
             mirror_attributes.MOVABLE: "true" if movable else "",
+            mirror_attributes.SILENT: " ".join(self._silent(sight)),
             mirror_attributes.SCORE: score,
             mirror_attributes.ASIDE: self._machine.aside,
             mirror_attributes.WITHHELD: ", ".join(spare.withheld_roots) if spare else "",

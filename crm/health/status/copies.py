@@ -173,6 +173,9 @@ def _unsafe(data: Copies, standby: Standby) -> Finding:
         return finding(data, Code.REPLICA_BEHIND, reason, Step(f"Check the log of {data.name} on {standby.node}."))
     if data.agent == records.FOLDERS:
         reason = f"{state}. It may lack files of {standby.primary}"
+        if standby.progress is Progress.UNKNOWN and standby.age_s is not None:
+            log = Step(f"Check the log of {data.name} on {standby.node}, and that the nodes' clocks agree.")
+            return finding(data, Code.REPLICA_BEHIND, reason, log)
         return finding(data, Code.REPLICA_BEHIND, reason, folders.remedy_for(data, node))
     if data.volume and (command := _OF_VOLUME.get(data.drbd_state(node))):
         remedy = Step(command[0], command[1].format(data.volume, standby.node))

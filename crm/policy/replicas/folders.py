@@ -14,6 +14,7 @@ from agents.common.formats.mirror_attributes import (
     LOSS,
     MEANINGS,
     MOVABLE,
+    SILENT,
     STORES,
     WITHHELD,
     Condition,
@@ -46,6 +47,9 @@ def reading(state: ClusterState, name: str, node: Node) -> Reading:
         return Reading(Progress.BEHIND, MEANINGS[found])
     if record is None or node.name not in record.entitled:
         return Reading(Progress.BEHIND, MEANINGS[Condition.BEHIND])
+    sources = (each for each in state.nodes if each.name == record.primary and each.online and not each.unclean)
+    if any(node.name in each.attributes.get(SILENT.format(name), "").split() for each in sources):
+        return Reading(Progress.BEHIND, MEANINGS[Condition.LAGGING])
     return Reading(Progress.FOLLOWS, "was the last primary" if node.name == record.primary else MEANINGS[found])
 
 

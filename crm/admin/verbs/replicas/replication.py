@@ -7,11 +7,11 @@
 from dataclasses import dataclass, field, replace
 from typing import Final
 
-from agents.common.formats import replication_lag
+from agents.common.formats import mirror_attributes, replication_lag
 from crm.api.status_answer import NO_DAEMON, StatusAnswer
 from crm.policy.model import ClusterState
 from crm.policy.replicas import copies
-from crm.policy.replicas.records import DRBD, MAX_DELAY_S, MEASURED, Progress
+from crm.policy.replicas.records import DRBD, FOLDERS, MAX_DELAY_S, MEASURED, Progress
 
 __all__ = ["MAX_DELAY_S", "MEASURED", "Progress", "Standby", "read", "size_text"]
 
@@ -75,8 +75,16 @@ def read(state: ClusterState, about: StatusAnswer = NO_DAEMON) -> list[Standby]:
                 by_node = records.get(data.name, {})
                 # While DRBD is disconnected, only the primary can count what its peer lacks.
                 other = by_node.get(primary, "") if data.agent == DRBD and standby.endangers else ""
-                found.append(_measured(standby, by_node.get(node.name, other), state.now))
+                standby = _measured(standby, by_node.get(node.name, other), state.now)
+                found.append(_unless_outdated(standby) if data.agent == FOLDERS else standby)
     return found
+
+
+def _unless_outdated(spare: Standby) -> Standby:
+    """Let a spare count as unknown if its keeper no longer reports. Its last good word stays in the CIB."""
+    if spare.primary and spare.progress.is_safe and (spare.age_s or 0) > mirror_attributes.OUTDATED_S:
+        return replace(spare, progress=Progress.UNKNOWN, text=f"has not reported for {spare.age_s} s", lag_s=None)
+    return spare
 
 
 def _measured(standby: Standby, record: str, now_s: int) -> Standby:

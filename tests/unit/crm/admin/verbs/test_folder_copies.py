@@ -3,6 +3,7 @@
 import pytest
 from test_old_data import Paper
 
+from agents.common.formats.mirror_attributes import OUTDATED_S
 from agents.common.formats.replication_lag import ReplicationLag
 from agents.common.formats.replication_record import ReplicationRecord
 from agents.common.ipc import errors
@@ -13,6 +14,7 @@ from crm.admin.commands.nodes import Standby
 from crm.admin.commands.switchover import Switchover
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas import catching_up, replication
+from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances
 from crm.health.alerts.selection import picture_of
 from crm.health.status.read import read
@@ -193,3 +195,18 @@ def test_a_planned_move_asks_a_keeper_that_may_rest(
 def test_a_lag_that_is_not_fresh_has_its_age(age_s: int, shown: str) -> None:
     standby = replication.Standby("datas", "data", "n2", "n1", replication.Progress.FOLLOWS, "follows", None, age_s, 1)
     assert standby.in_full == f"follows (lag: {shown})"
+
+
+def test_a_spare_that_the_source_does_not_hear_is_behind_whatever_it_has_said() -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"))
+    assert "replica-behind" not in paper.findings()
+    paper.set("n1", "data-silent", "n2 n3")
+    assert "n2 is more than 10 s behind" in paper.findings()["replica-behind"]
+
+
+@pytest.mark.parametrize(("age_s", "progress"), [(OUTDATED_S, "follows"), (OUTDATED_S + 1, "unknown")])
+def test_an_old_report_of_a_spare_is_unknown(age_s: int, progress: str) -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"))
+    status = read(paper.cib, StatusAnswer.ask(paper), 1000 + age_s)
+    assert [each.progress for each in status.standbys] == [progress]
+    assert any("has not reported" in each.cause for each in status.verdict.problems) == (progress == "unknown")
