@@ -4,7 +4,7 @@
 Usage, as root: python benchmarks/busy_site.py [--minutes 15] [--load 16]
 
 The site is that of quiet_site.py, with the default timers of a server. The exit code is 1 if the members have changed,
-a node was fenced, or health had a finding. A failed operation is such a finding.
+a node was fenced, a helper was replaced, or health had a finding. A failed operation is such a finding.
 """
 
 import argparse
@@ -24,10 +24,15 @@ from crm.shell.lab.layout import Lab, Timers
 DEFAULT_TIMERS = Timers(keepalive_ms=400, warntime_ms=1000, deadtime_ms=2000, initdead_ms=6000)
 
 
+def replaced_helpers(lab: Lab) -> set[str]:
+    lines = ((node, line) for node in lab.nodes for line in lab.log(node).read_text(errors="replace").splitlines())
+    return {f"{node}: {line}" for node, line in lines if "is replaced" in line or "is started again" in line}
+
+
 def facts(lab: Lab) -> set[str]:
     views = {f"{node} has the view {cluster.view_at(lab, node)}" for node in lab.nodes}
     switched = [each for each in ask(lab, "status")["power_log"] if each["action"] in ("off", "reboot")]
-    return findings(lab) | views | {f"{each['plug']} was fenced" for each in switched}
+    return findings(lab) | views | replaced_helpers(lab) | {f"{each['plug']} was fenced" for each in switched}
 
 
 def main() -> int:

@@ -162,7 +162,7 @@ class Actions(CommonParameters):
         request = f"{action} {time.monotonic() + self.timeout_s * SHARE}"
         try:
             while (answer := self._answer(request)) is None:
-                self.log("the keeper hangs, and is started again", "WARNING")
+                self.log("the keeper has ended or hangs, and is started again", "WARNING")
                 self._new_keeper()
         except OSError as error:
             raise AgentFailure(f"cannot {action}: the keeper does not run ({error.strerror})") from None
@@ -171,6 +171,15 @@ class Actions(CommonParameters):
         self.monitor()  # It raises a failure at once. The SDK would wait for it to pass.
 
     def _answer(self, request: str) -> str | None:
+        """Return None if another keeper has to take the request, because this one has not read it and never will."""
+        try:
+            return self._exchange(request)
+        except ConnectionError:  # Linux resets the connection only if the request is unread.
+            if self.ocf_action == "stop" or not presence.exists(Daemon(self).path):
+                raise
+            return None
+
+    def _exchange(self, request: str) -> str | None:
         """Return None if the keeper lets its verdict expire without reading the request. One that has read it works."""
         path = self.file("socket")
         with socket.socket(socket.AF_UNIX) as keeper:

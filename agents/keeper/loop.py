@@ -10,6 +10,7 @@ from collections.abc import Callable
 from contextlib import AbstractContextManager, chdir, nullcontext, suppress
 from typing import Final
 
+from agents.common.process import pulse
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Breach, NoQuorum, NotNow, Outpaced
 from agents.keeper.parameters import CommonParameters
@@ -70,7 +71,8 @@ class Loop(ABC):
 
 
 def listen(given: CommonParameters) -> socket.socket:
-    """Return the socket for the agent's requests."""
+    """Return the socket for the agent's requests. From now on, the daemon watches this keeper."""
+    pulse.begin(f"the keeper of {given.instance}")
     path = given.file("socket")
     path.unlink(missing_ok=True)
     requests = socket.socket(socket.AF_UNIX)

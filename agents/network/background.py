@@ -9,6 +9,7 @@ import time
 from collections.abc import Sequence
 from contextlib import suppress
 
+from agents.common.linux import presence
 from agents.sdk import Agent, AgentFailure, Daemon, State
 
 
@@ -18,6 +19,11 @@ class Background:
     def __init__(self, agent: Agent, silent_s: float) -> None:
         self._agent, self._silent_s = agent, silent_s
         self._alive, self._log = agent.file("alive"), agent.file("log")
+
+    @property
+    def has_ended(self) -> bool:
+        """Whether the process has ended without a stop."""
+        return presence.exists(Daemon(self._agent).path) and Daemon(self._agent).pid is None
 
     def start(self, command: Sequence[object]) -> None:
         self.stop()

@@ -57,6 +57,7 @@ def main(argv: list[str] | None = None) -> int:
         from agents.common.process.heap import Heap
         from crm.daemon.base import clock
         from crm.daemon.base.forkserver import serve as serve_commands
+        from crm.daemon.base.progress import watch_pulses
         from crm.daemon.methods import register
         from crm.daemon.node.assembly import Node
         from crm.daemon.observers.assembly import Observers
@@ -77,7 +78,8 @@ def main(argv: list[str] | None = None) -> int:
         register(node)
         heap = Heap(collects=True)
         node.journal.listeners.append(lambda record: heap.worked() if record["event"] in _BURSTS else None)
-        commands = asyncio.create_task(serve_commands(settings.run_dir))
+        commands = asyncio.create_task(serve_commands(settings.run_dir, node.on_helper_replaced))
+        pulses = asyncio.create_task(watch_pulses(settings.run_dir, node.on_helper_replaced))
         releases = asyncio.create_task(node.releases.remember())
         facts = asyncio.create_task(node.member_facts.watch())
         observers = Observers(node)
@@ -89,6 +91,7 @@ def main(argv: list[str] | None = None) -> int:
             return await node.run()
         finally:
             commands.cancel()
+            pulses.cancel()
             releases.cancel()
             facts.cancel()
             await observers.close()

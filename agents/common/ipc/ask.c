@@ -50,6 +50,8 @@ int main(int count, char **words) {
         ;
     if (length == 1 && text[0] == '\n')
         return DONE;
+    if (length < 0 && errno == ECONNRESET) /* it has ended, and has not read the request */
+        return NOT_ASKED;
     if (length <= 0)
         printf("the keeper has ended during the %s", words[2]);
     for (ssize_t i = 0; i < length; i++)

@@ -66,6 +66,10 @@ class DNSName(Agent):
         self.report(None)
 
     def monitor(self) -> State:
+        # One that ends before its first report is not started again here, so that it becomes a failure.
+        if self.ocf_action == "monitor" and self.process.has_ended and self._read("verdict"):
+            self.log("the keeper has ended, and is started again", "WARNING")
+            self._begin()
         state = self.process.state(f"the keeper of {self.name} hangs")
         # A new secret does not change the CIB, so no restart brings it.
         if state is State.RUNNING and self.ocf_action == "monitor" and self._read("digest") != self._digest():

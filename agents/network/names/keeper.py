@@ -11,7 +11,7 @@ from typing import Final
 from agents.common.foreign_text import printable
 from agents.common.formats.name_attribute import Standing, Verdict
 from agents.common.net import requests
-from agents.common.process import imports
+from agents.common.process import imports, pulse
 from agents.common.secrecy import covered
 from agents.keeper.clock import Clock
 from agents.network.names.agent import DNSName
@@ -85,6 +85,7 @@ def run_command(settings: Settings, records: Records) -> str:
 def main() -> None:
     imports.load_all()
     agent, before, clock = DNSName(), Verdict(), Clock()
+    pulse.begin(f"the keeper of {agent.instance}")
     try:
         keeper = Keeper(agent.settings(), agent.node, agent.check_interval, clock=clock)
     except ValueError as error:

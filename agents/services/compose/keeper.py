@@ -21,7 +21,7 @@ from xml.etree import ElementTree
 from agents.common.ipc.client import Client
 from agents.common.ipc.errors import ApiError
 from agents.common.linux import durable, presence
-from agents.common.process import imports
+from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
@@ -149,6 +149,7 @@ class Listener:
 def main(project: str) -> None:
     imports.load_all()
     settings, root = Settings.load(project), ""
+    pulse.begin(f"the keeper of {project}", str(Path(settings.resolved).parent))
     facts.RUN.mkdir(0o700, exist_ok=True)
     threading.Thread(target=_note_creations, args=(settings,), daemon=True).start()
     with suppress(*FAILURES):

@@ -38,7 +38,7 @@ GROUPS: Final[Mapping[str, frozenset[str]]] = {
                 "nodes_changed",
                 "nodes_relisted",
                 "settings_reloaded",
-                "worker_replaced",
+                "helper_replaced",
                 "quorum_changed",
                 "quorum_risks",
                 "key_rotation_begun",

@@ -58,7 +58,7 @@ _WARNINGS: Final = frozenset(
             "messaging_lost",
             "withdrawn",
             "backing_off",
-            "worker_replaced",
+            "helper_replaced",
             "upkeep",
             "kept_stopped",
             "transition_held",
@@ -307,7 +307,7 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "action_lost": lambda r: f"{r['operation']} on {r['on']} gave no result",
     "agent_said": lambda r: f"{_operation(r)} said: {_said(r['lines'])}",
     "upkeep": lambda r: f"{r['resource']}: {r['text']}",
-    "worker_replaced": lambda r: f"the policy worker is replaced, because {r['text']}",
+    "helper_replaced": lambda r: f"{r['helper']} is replaced, because {r['text']}",
     "backing_off": lambda r: (
         f"{r['resource']} failed {r['failures']} times soon after its start: "
         f"its next check is in {int(r['delay_ms']) / 1000:g} s, so that it is not restarted without a pause"

@@ -3,7 +3,7 @@
 Theory of operation. This daemon listens on RUN_DIR/warm.sock until a client connects, and passes the socket to a
 process that answers from then on. That process ends soon after the last command, or when its files have changed (an
 upgrade); then this daemon listens again. An idle node has no such process. Commands work without it, only slower: after
-several quick ends this daemon stops listening.
+several quick ends this daemon stops listening. A process that shows no progress while a client waits is replaced.
 """
 
 import asyncio
@@ -17,6 +17,8 @@ from typing import Final
 
 from agents.common.ipc.socket_names import FORKSERVER_SOCKET
 from agents.common.process import cpu_weight
+from agents.common.process.input_wait import readable
+from crm.daemon.base import clock, progress
 
 QUICK_S: Final = 2.0
 """Time in seconds; a process that ends sooner has failed."""
@@ -27,7 +29,7 @@ BACKLOG: Final = 64
 _log = logging.getLogger("vigil.warm")
 
 
-async def serve(run_dir: Path) -> None:
+async def serve(run_dir: Path, on_replaced: progress.Replaced) -> None:
     """Start a process for commands whenever a client connects."""
     path = run_dir / FORKSERVER_SOCKET
     try:
@@ -41,7 +43,7 @@ async def serve(run_dir: Path) -> None:
         while failures < FAILURES:
             await _readable(listener.fileno())
             began = loop.time()
-            await _run(listener)
+            await _run(listener, on_replaced)
             failures = failures + 1 if loop.time() - began < QUICK_S else 0
     path.unlink(missing_ok=True)
     _log.warning("commands start slowly: the process that starts them has ended %d times at once", FAILURES)
@@ -60,7 +62,7 @@ def _listen(path: Path) -> socket.socket:
     return listener
 
 
-async def _run(listener: socket.socket) -> None:
+async def _run(listener: socket.socket, on_replaced: progress.Replaced) -> None:
     """Start the process, and return when it has ended."""
     alive, theirs = os.pipe()  # the process holds the other end, so its end can be noticed without a timer
     try:
@@ -72,13 +74,26 @@ async def _run(listener: socket.socket) -> None:
         raise
     finally:
         os.close(theirs)
+    watch = asyncio.create_task(_end_if_it_hangs(process, listener, on_replaced))
     try:
         await _readable(alive)
     finally:
+        watch.cancel()
         os.close(alive)
         with contextlib.suppress(ProcessLookupError):
             process.kill()
         await process.wait()
+
+
+async def _end_if_it_hangs(
+    process: asyncio.subprocess.Process, listener: socket.socket, on_replaced: progress.Replaced
+) -> None:
+    """Kill a process that leaves a client waiting. One that has given up is still in the listener's queue."""
+    while not (readable([listener.fileno()], 0) and await progress.hangs(process.pid)):
+        await clock.until_tick(progress.WATCH_MS)
+    with contextlib.suppress(ProcessLookupError):
+        process.kill()
+        on_replaced("the warm process", progress.NO_PROGRESS)
 
 
 async def _readable(descriptor: int) -> None:

@@ -178,7 +178,7 @@ class Node:
         """Run until the node has left. Return the exit status: 0 when it left on purpose."""
         began = now_ms()
         self.policy.keep_while(self._may_decide_soon)
-        self.policy.on_replaced = lambda why: self.journal.record("worker_replaced", {"text": why})
+        self.policy.on_replaced = partial(self.on_helper_replaced, "the policy worker")
         await self.executing.begin()
         self._restored.set()
         self.executing.on_configuration(self.cib.inventory)
@@ -219,6 +219,9 @@ class Node:
         await self._in_use.flush()
         await self._off.flush()
         await self.policy.close()
+
+    def on_helper_replaced(self, helper: str, why: str) -> None:
+        self.journal.record("helper_replaced", {"helper": helper, "text": why})
 
     def broken(self, error: BaseException) -> None:
         """End this process at once after an internal error. Resources keep running, and the next crm finds them."""

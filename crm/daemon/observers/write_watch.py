@@ -2,7 +2,8 @@
 
 Theory of operation. The observer is a process of its own, so that a storm of writes cannot delay the daemon. It runs on
 the spares, too, and is thus ready when a unit arrives. Before units are checked, it gets the present order and
-answers how well it has observed. One that has ended is started again then.
+answers how well it has observed. One that ends is started again, because no write is seen meanwhile. That also replaces
+one that hangs (`crm.daemon.base.progress`).
 """
 
 import asyncio
@@ -21,6 +22,8 @@ from crm.daemon.base.tasks import Tasks
 ANSWER_S: Final = 5.0
 SILENT_MS: Final = 120_000
 """A busy node may delay an answer. After this time without one, the writes count as unobserved."""
+RESTART_S: Final = (1.0, 1.0, 10.0)
+"""Pauses before the starts of observers of which none answers. The last one is used from then on."""
 PROGRAM: Final = (sys.executable, "-P", "-m", "agents.services.units.writes")
 
 
@@ -49,6 +52,9 @@ class WriteWatch:
         self._answer: asyncio.Future[dict[str, Any]] | None = None
         self._silent_since_ms: int | None = None
         self._turn, self._is_to_tell = asyncio.Lock(), False
+        self._ends = 0
+        """The number of observers that have ended since the last answer."""
+        self._restart: asyncio.Task[None] | None = None
 
     def use(self, checks: Sequence[Check]) -> None:
         own, known = [each.given for each in checks if is_observed(each)], self._order["units"]
@@ -84,9 +90,13 @@ class WriteWatch:
                 self._silent_since_ms = began_ms if self._silent_since_ms is None else self._silent_since_ms
                 is_lost = self._now_ms() - self._silent_since_ms >= SILENT_MS
                 answer = {"whole_s": 0, "problem": "the observer of writes does not answer" if is_lost else ""}
+                if self._ends >= len(RESTART_S):
+                    answer["problem"] = "the observer of writes cannot start"
         return {"observer": {"ledger": str(self._ledger), "whole_s": answer["whole_s"], "problem": answer["problem"]}}
 
     def close(self) -> None:
+        if self._restart:
+            self._restart.cancel()
         if self._process and self._process.stdin:
             self._process.stdin.close()
         self._process = self._answer = None
@@ -122,11 +132,25 @@ class WriteWatch:
             for unit in said["news"]:
                 self._on_news(unit)
             if "problem" in said and process is self._process:
+                self._count_ends(0)
                 self._settle(said)
         if process is self._process:
+            self._count_ends(self._ends + 1)
             self._settle({})
             self.close()
+            self._restart = self._tasks.start(self._start_again())
         await process.wait()
+
+    async def _start_again(self) -> None:
+        await asyncio.sleep(RESTART_S[min(self._ends, len(RESTART_S)) - 1])
+        await self.look()
+
+    def _count_ends(self, ends: int) -> None:
+        """Let the units be checked at once when the observer turns out to be unable to start, or able again."""
+        if (ends >= len(RESTART_S)) != (self._ends >= len(RESTART_S)):
+            for unit in self._order["units"]:
+                self._on_news(unit)
+        self._ends = ends
 
     def _settle(self, answer: dict[str, Any]) -> None:
         if self._answer is not None and not self._answer.done():

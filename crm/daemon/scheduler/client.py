@@ -5,7 +5,8 @@ question: a graph, or the reason why there is none. If a worker ends or exceeds 
 the next question starts another worker. One that hangs is replaced at once, and the new one gets the same question.
 
 A worker that is not needed ends some time after its last question. Now and then one is started, only to prove that this
-member could become the DC. If none gets as far as loading the engine, the daemon answers all questions itself.
+member could become the DC. If none gets as far as loading the engine, the daemon answers all questions itself. It also
+judges the health itself if the worker keeps giving no such answer, so that an alert about an outage needs no worker.
 """
 
 import asyncio
@@ -43,6 +44,8 @@ IDLE_S: Final = 90.0
 PROOF_S: Final = 300.0
 """Time without a worker after which one is started on trial. A failed trial is repeated after `IDLE_S`."""
 ATTEMPTS: Final = 2
+SURVEYS: Final = 4
+"""Of so many questions about the health in a row, at least one gets an answer."""
 
 Answered = Callable[[int, Graph | None, str], None]
 """Callback with the number of the question, the graph or None, and the error."""
@@ -67,6 +70,7 @@ class PolicyClient:
         self._is_needed: Callable[[], bool] = lambda: True
         self._idle_s = IDLE_S
         self._is_ready = False
+        self._missed_surveys = 0
         self.cannot_start = False
         """Whether the last workers have ended or hung before they had loaded the engine."""
         self.on_replaced: Callable[[str], object] = lambda why: None
@@ -130,7 +134,12 @@ class PolicyClient:
 
     async def survey(self, document: bytes, epoch_s: int) -> bytes | None:
         """Return the health of this CIB for alerts; None when the worker is busy or has failed."""
-        return await self._ask_aside(HEALTH, document, epoch_s)
+        text = await self._ask_aside(HEALTH, document, epoch_s)
+        if text is None and self._missed_surveys + 1 >= SURVEYS:
+            verdict, own = await _answer_here(HEALTH, document, epoch_s)
+            text = own if verdict == OK else None
+        self._missed_surveys = self._missed_surveys + 1 if text is None else 0
+        return text
 
     async def list_checks(self, document: bytes, member: str, epoch_s: int) -> Graph | None:
         """Return a member's checks of spare nodes; None when the worker is busy or has failed."""
@@ -204,11 +213,7 @@ class PolicyClient:
             except HangError as problem:
                 self.on_replaced(str(problem))
                 await self._drop()
-        answer = partial(answer_once, number, document, epoch_s)
-        with contextlib.suppress(RuntimeError):  # No thread can start.
-            return await in_own_thread(answer)
-        # This blocks the event loop. But a new DC that waited for a worker would hold up the whole cluster.
-        return answer()
+        return await _answer_here(number, document, epoch_s)
 
     async def _ready_worker(self) -> socket.socket | None:
         """Return the channel of a worker that has loaded the engine; None if there can be none."""
@@ -261,6 +266,14 @@ class PolicyClient:
         else:
             with contextlib.suppress(ChildProcessError):  # the forked worker, which was just killed
                 await asyncio.to_thread(os.waitpid, pid, 0)
+
+
+async def _answer_here(number: int, document: bytes, epoch_s: int) -> tuple[int, bytes]:
+    answer = partial(answer_once, number, document, epoch_s)
+    with contextlib.suppress(RuntimeError):  # No thread can start.
+        return await in_own_thread(answer)
+    # This blocks the event loop. But a new DC that waited for a worker would hold up the whole cluster.
+    return answer()
 
 
 def _tell_what_escaped(task: asyncio.Task[Any]) -> None:

@@ -1,7 +1,7 @@
 """Runs the observer: `python -m agents.services.units.writes LEDGER`. It ends with its standard input.
 
 Each line of the input is an `Order` in JSON. The observer takes all waiting events, saves the ledger, and answers with
-`news`, `whole_s` and `problem`. Between orders it writes a line with only `news`. An idle node never wakes it.
+`news`, `whole_s` and `problem`. Between orders it writes a line with only `news`.
 """
 
 import json
@@ -11,7 +11,7 @@ import sys
 import time
 from contextlib import suppress
 
-from agents.common.process import imports
+from agents.common.process import imports, pulse
 from agents.services.units.writes.observer import Observer, Order, rest_s
 
 
@@ -45,6 +45,7 @@ def _serve(observer: Observer) -> None:
 
 def _main(ledger: str) -> None:
     imports.load_all()
+    pulse.begin("the observer of writes")
     try:
         observer = Observer(ledger)
     except OSError as error:

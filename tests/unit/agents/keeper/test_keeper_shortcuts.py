@@ -84,6 +84,15 @@ def test_an_expired_verdict_ends_the_wait_unless_the_keeper_has_begun(python, re
             assert (agent.communicate()[1], agent.returncode) == ("", 0 if reads else BY_PYTHON)
 
 
+def test_a_keeper_that_ends_before_it_reads_a_request_fails_no_action(python):
+    monitor_result.write(Path("Folders-db.verdict"), MonitorResult(0), TIMEOUT_S)
+    with socket.create_server("Folders-db.socket", family=socket.AF_UNIX) as keeper:
+        agent = begin(python, "Folders", "promote")
+        with keeper.accept()[0] as request:
+            assert request.recv(256, socket.MSG_PEEK)
+    assert (agent.communicate()[1], agent.returncode) == ("", BY_PYTHON)
+
+
 @pytest.mark.parametrize(
     ("action", "found", "valid_s"),
     [

@@ -15,7 +15,7 @@ from crm.core.controller.transitions.graph import Graph, parse
 from crm.core.events import words
 from crm.daemon.base.journal import Journal
 from crm.daemon.scheduler import inputs, worker
-from crm.daemon.scheduler.client import PolicyClient
+from crm.daemon.scheduler.client import SURVEYS, PolicyClient
 from crm.daemon.scheduler.documents import Documents
 from crm.daemon.scheduler.inputs import InputSeries
 
@@ -271,6 +271,16 @@ def test_a_worker_that_hangs_is_replaced_and_its_question_is_answered() -> None:
         client.ask(1, CIB, 1)
         assert (await answers.next())[1] is not None
         assert client.pid not in (0, before) and told == ["it has shown no progress for 3 s"]
+
+    with_worker(scenario)
+
+
+def test_the_health_is_judged_although_the_worker_never_has_time(monkeypatch: pytest.MonkeyPatch) -> None:
+    async def scenario(client: PolicyClient, answers: Answers) -> None:
+        monkeypatch.setattr(PolicyClient, "busy", True)
+        monkeypatch.setattr("crm.daemon.scheduler.client.answer_once", lambda *_: (worker.OK, b"picture"))
+        found = [await client.survey(CIB, 1) for _ in range(SURVEYS)]
+        assert found == [*[None] * (SURVEYS - 1), b"picture"]
 
     with_worker(scenario)
 

@@ -18,10 +18,12 @@ import pytest
 from crm.daemon.base import forkserver
 from crm.shell.forkserver import commands
 from crm.shell.forkserver.sources import Sources
+from crm.shell.lab import one_process
 
 ASK = "import sys; sys.argv = sys.argv[1:]; from crm.shell.forkserver.client import ask; code = ask(sys.argv); print('cold') if code is None else sys.exit(code)"
 """Runs the command in the warm process, or prints that it would run cold."""
 INSTALLATION = Path(sys.executable).parent
+REPLACED: list[tuple[str, str]] = []
 
 
 @pytest.fixture(scope="module")
@@ -32,7 +34,7 @@ def run_dir(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Path]:
     begun = threading.Event()
 
     async def serve() -> None:
-        task = asyncio.create_task(forkserver.serve(folder))
+        task = asyncio.create_task(forkserver.serve(folder, lambda *told: REPLACED.append(told)))
         await asyncio.sleep(0)  # the task runs until it waits for clients
         begun.set()
         with contextlib.suppress(asyncio.CancelledError):
@@ -140,6 +142,16 @@ def test_another_character_set_makes_the_command_run_cold(run_dir: Path) -> None
 
 def test_without_a_warm_process_the_command_runs_cold(tmp_path: Path) -> None:
     assert run(tmp_path, "crm_error", "0")[1] == "cold\n"
+
+
+def test_a_warm_process_that_hangs_is_replaced_and_told(run_dir: Path) -> None:
+    processes = one_process.describe(int(each.name) for each in Path("/proc").glob("[0-9]*"))
+    (pid,) = (each.pid for each in processes if (each.parent, each.name) == (os.getpid(), "vigil-warm"))
+    assert not REPLACED
+    os.kill(pid, signal.SIGSTOP)
+    while run(run_dir, "crm_error", "0")[1] == "cold\n":
+        pass
+    assert REPLACED == [("the warm process", "it has shown no progress for 3 s")]
 
 
 def reader_of(process: subprocess.Popen[str]) -> int | None:

@@ -56,5 +56,14 @@ def test_a_cluster_without_such_units_has_no_observer():
 
 def test_an_observer_that_keeps_ending_has_observed_nothing_and_becomes_a_problem(monkeypatch):
     monkeypatch.setattr(write_watch, "ANSWER_S", 600)
-    found, _ = looks("", [unit("shop.service")], [0, write_watch.SILENT_MS - 1, write_watch.SILENT_MS])
+    monkeypatch.setattr(write_watch, "RESTART_S", (600, 600, 600))
+    found, news = looks("", [unit("shop.service")], [0, 0, 0])
+    assert [each["problem"] for each in found] == ["", "", "the observer of writes cannot start"]
+    assert {each["whole_s"] for each in found} == {0} and news == ["shop.service"]
+
+
+def test_an_observer_that_stays_silent_becomes_a_problem(monkeypatch):
+    monkeypatch.setattr(write_watch, "ANSWER_S", 0.2)
+    times_ms = [0, write_watch.SILENT_MS - 1, write_watch.SILENT_MS]
+    found, _ = looks("import sys; sys.stdin.read()", [unit("shop.service")], times_ms)
     assert [(each["whole_s"], bool(each["problem"])) for each in found] == [(0, False), (0, False), (0, True)]
