@@ -126,6 +126,18 @@ def test_the_balancer_and_the_name_follow_a_move_and_a_power_cut(site: Site) -> 
 
 
 @pytest.mark.extended
+def test_a_keeper_of_the_name_that_hangs_is_replaced_without_a_failure(site: Site) -> None:
+    lab, node = site.lab, site.lab.place("shop")
+    hung = lab.ask("hang", node=node, process="names.keeper")["pid"]
+    wait_for(
+        lambda: sh(lab, node, "pgrep -f 'names[.]keeper' || true").split() not in ([], [str(hung)]), "no new keeper"
+    )
+    lab.wait_idle(node)
+    assert "the keeper of shop-dns is replaced" in sh(lab, node, "crm events")
+    assert "fail-count" not in sh(lab, node, "cibadmin -Q")
+
+
+@pytest.mark.extended
 def test_the_key_is_a_secret_and_a_key_without_rights_is_refused(site: Site) -> None:
     secret = re.search(r'secret "(.*)"', site.zone.key.read_text())[1]
     assert secret not in sh(site.lab, "n2", f"cibadmin -Q; crm events; cat {site.lab.lab.log('n1')}")

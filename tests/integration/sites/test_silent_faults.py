@@ -1,18 +1,22 @@
 """Breaks a service or its failover without telling Vigil, asks a client, and cuts the power.
 
 If the client or the failover fails, health must have said so before. After the repair, health is good again.
+A fault in one of Vigil's own processes must cost the client nothing, or only the time of a recovery.
 """
 
 import sys
 import time
-from contextlib import ExitStack
+from contextlib import ExitStack, suppress
+from itertools import product
 
 import pytest
 from hosting.hosts import make_hosts
+from silent_faults.own_processes import PARTS, Trouble
 from silent_faults.site import Site
-from silent_faults.table import TABLE, Harm
+from silent_faults.table import KILL, TABLE, Harm
 
-from crm.shell.lab.layout import Timers
+from crm.shell.lab import cluster, one_process
+from crm.shell.lab.layout import LabError, Timers
 
 pytestmark = [pytest.mark.integration, pytest.mark.needs("root", "namespaces", "systemd", "sshd", "nft", "curl")]
 TIMERS = Timers(keepalive_ms=500, warntime_ms=2000, deadtime_ms=3000, initdead_ms=20_000)
@@ -87,4 +91,80 @@ def test_health_tells_before_the_power_cut(sites, workload, fault):
         hosts.sh(active, fault.repair)
     hosts.sh(spare, "crm resource cleanup")  # Failed operations stay until a person has seen them.
     site.wait_well()
+    sites.well = site
+
+
+def own_rows():
+    for workload, parts in PARTS.items():
+        for part, trouble, where in product(parts, Trouble, ("active", "spare")):
+            name, marks = f"{workload.name}-{part.name}-{trouble}-{where}", pytest.mark.needs(*workload.needs)
+            yield pytest.param(workload, part, trouble, where, id=name, marks=marks)
+
+
+def find(site, node, part):
+    """Return the id that a process has on its node; None if it does not run."""
+    if part.name == "warm":
+        site.hosts.sh(node, "crm_error 0 > /dev/null", None)  # Only a command starts it.
+    with suppress(LabError):
+        return one_process.choose(one_process.describe(site.hosts.ask("pids", node=node)["pids"]), part.process).own_pid
+    return None
+
+
+def replaced_helpers(site, node):
+    with cluster.api(site.hosts.lab, node) as client:
+        events = client.call("events.query", nodes=[node], limit=5000)["events"]
+    return [each["helper"] for each in events if each["event"] == "helper_replaced"]
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize(("workload", "part", "trouble", "where"), list(own_rows()))
+def test_a_fault_in_an_own_process_is_repaired_or_told(sites, workload, part, trouble, where):
+    site = sites.take(workload)
+    hosts = site.hosts
+    active = workload.active(hosts)
+    node = active if where == "active" else hosts.other(active)
+    witness, (damage, repair) = hosts.other(node), part.damage()
+    assert site.soon(lambda: find(site, node, part))
+    pid, told = find(site, node, part), len(replaced_helpers(site, node))
+    is_fenced = part.is_vital and trouble is not Trouble.KILLED
+
+    def after(what, condition):
+        assert site.soon(condition), f"never {what}: {site.problems(witness)}"
+        sys.stdout.write(f"{what} after {time.monotonic() - began:.0f} s\n")
+
+    if trouble is Trouble.UNABLE:
+        hosts.sh(node, damage)
+    began = time.monotonic()
+    if trouble is Trouble.HUNG:
+        hosts.ask("hang", node=node, process=str(pid))
+    else:
+        hosts.sh(node, f"kill -KILL {pid}")
+    if not part.is_keeper:  # A service that runs on would prove nothing about these.
+        hosts.sh(active, KILL)
+        after("served", site.serves)
+
+    if is_fenced:
+        after("fenced", lambda: not hosts.pids_of(node))
+    if trouble is Trouble.UNABLE:
+        after("reported", lambda: not part.unable or site.reported(witness, part.unable))
+    elif not is_fenced and (part.told or trouble is Trouble.KILLED):
+        after("replaced", lambda: find(site, node, part) not in (None, pid))
+    if part.is_keeper:
+        hosts.wait_idle(witness)  # A recovery may have only begun.
+        after("served", site.serves)
+    if not is_fenced:
+        news = replaced_helpers(site, node)[told:]
+        assert [part.told in each for each in news] == [True] * bool(part.told and trouble is Trouble.HUNG)
+
+    if is_fenced:
+        assert site.soon(lambda: not site.reported(witness, "^node-lost"))
+        hosts.boot(node)
+    elif trouble is Trouble.UNABLE:
+        hosts.sh(node, repair)
+    hosts.ask("resume", node=node)
+    if trouble is Trouble.UNABLE or not part.is_keeper:
+        hosts.sh(witness, "crm resource cleanup")
+    site.wait_well()  # Without a clean-up, this proves that no operation has failed.
+    if part.is_keeper and trouble is not Trouble.UNABLE:
+        assert workload.active(hosts) == active
     sites.well = site
