@@ -11,6 +11,10 @@ The verdict whether a copy is behind also goes into the configuration (`agents.c
 living primary proves that. So a standby stores it if it lacks what the primary has published, and the primary stores it
 for the nodes that are not connected. A standby that has lost its primary stores nothing. Only the standby itself takes
 the verdict back.
+
+A measurement is always older than the last write. So the node notifies this agent when it has demoted the database,
+which ends the writes, and reports the demotion only afterwards. Each standby then has to show that it has applied
+everything. One that does not gets the verdict `behind`, before the cluster can promote it.
 """
 
 import re
@@ -24,13 +28,16 @@ from typing import Final
 
 from agents.common.formats import copy_verdict, replication_lag, replication_record
 from agents.common.formats.copy_verdict import Standing, Verdict
-from agents.common.formats.replication_lag import ReplicationLag
+from agents.common.formats.replication_lag import Place, ReplicationLag
 from agents.common.linux import presence
 from agents.databases import lag_queries
 from agents.databases.former_data import FormerData
 from agents.databases.lag_queries import Answer, Login, NoAnswer
 from agents.sdk import Agent, AgentFailure, NotInstalled, State, parameter
 from agents.sdk.agent import cluster_tool
+lazy from agents.common.ipc.client import Client
+lazy from agents.common.ipc.errors import ApiError
+lazy from agents.common.process.waiting import poll
 lazy from agents.databases import listening
 lazy from agents.databases.setup import redis
 lazy from agents.keeper import membership
@@ -48,6 +55,9 @@ FOLLOWING: Final = ("0", "10")
 """The delays with which a standby may be promoted."""
 STORE_S: Final = 3
 """Time for reading or storing a verdict. The next monitor tries again."""
+CONFIRM_SHARE: Final = 1 / 3
+"""Part of the notification's timeout within which the standbys have to show that they have the last write."""
+LOOK_AGAIN_S: Final = 0.2
 
 
 class Replication(Agent):
@@ -56,10 +66,10 @@ class Replication(Agent):
     Compares a database with its primary at each monitor, and records the result in the node attribute
     replication-RESOURCE: the delay, rounded up to 0, 10, 60 or 600 seconds or to whole hours; disconnected; behind, if
     it has never caught up; or unknown, if a database cannot be asked. crm status shows it, and commands that could
-    lose data ask first. The cluster does not promote a copy that was behind at its last measurement. The files of a
-    former Redis primary are set aside, unless the next primary has all their data. Use it as a clone on all nodes of
-    the database. If it starts before Redis, it removes the zeros that a power cut can leave at the end of the
-    append-only file.
+    lose data ask first. The cluster does not promote a copy that was behind at its last measurement, or that lacks the
+    last writes of a demoted primary. The files of a former Redis primary are set aside, unless the next primary has all
+    their data. Use it as a clone on all nodes of the database. If it starts before Redis, it removes the zeros that a
+    power cut can leave at the end of the append-only file.
     """
 
     resource: str = parameter("The id of the database's primitive, without its clone", unique=True)
@@ -100,8 +110,8 @@ class Replication(Agent):
         self._state.touch()
 
     def stop(self) -> None:
-        self._publish(None, None)
         self._state.unlink(missing_ok=True)
+        self._publish(None, None)
         self.file("reached").unlink(missing_ok=True)
         self._warn({})
 
@@ -118,12 +128,32 @@ class Replication(Agent):
             delay, details = self._measure(own, others)
             self._store(own, delay, others)  # It comes first, so that the status never knows more than the policy.
             self._publish(delay, details)
+            self.file("answered").touch()
         except NoAnswer as error:
+            self.file("answered").unlink(missing_ok=True)
             self._publish(UNKNOWN, ReplicationLag(int(time.time()), problem=str(error)))
         if self.service == "redis":
             self._keep_former_data(own, others, stamps)
             self._keep_access()
         return State.RUNNING
+
+    def notify(self) -> None:
+        """Hand over after the demotion of the database. This resource may have stopped already."""
+        told = self.notification()
+        if (told.when, told.action) != ("post", "demote") or self.disposable:
+            return
+        try:
+            end = lag_queries.final_place(self.service, self._login)
+        except NoAnswer as error:
+            self.log(f"the last write of {self.resource} is not known: {error}", "WARNING")
+            if not presence.exists(self.file("answered")):
+                return  # The delay was unknown before, so a person has accepted that.
+            end = None
+        try:
+            self._hand_over(end, set(told.promoting) - {self.node})
+        finally:
+            if not presence.exists(self._state):
+                self._publish(None, None)
 
     def _prepare_redis(self) -> None:
         """Debian's agent cannot do this, so the wizard starts this resource before Redis."""
@@ -149,7 +179,7 @@ class Replication(Agent):
 
         def change(name: str, value: str) -> None:
             if self._is_running():
-                lag_queries.configure_redis(Login(self.socket, self.user, self.password), name, value)
+                lag_queries.configure_redis(self._login, name, value)
 
         def port() -> str:
             return self.run(
@@ -175,6 +205,7 @@ class Replication(Agent):
         """Return the delay, which a primary does not have, and the details."""
         goal = _primary_of(own, others)
         found = ReplicationLag(int(time.time()), own.primary, own.source, *own.position)
+        found = found._replace(applied=own.applied.text() if own.applied else "")
         if own.primary:
             self._reached(found.at_s)
             return None, found._replace(former=own.former, fork=own.fork)
@@ -196,8 +227,12 @@ class Replication(Agent):
         lag_bytes = goal.offset - (found.offset if found.file == goal.file else 0)
         return self._delay_since_reached(own), found._replace(lag_bytes=lag_bytes)
 
+    @property
+    def _login(self) -> Login:
+        return Login(self.socket, self.user, self.password)
+
     def _ask(self) -> Answer:
-        return lag_queries.ask(self.service, Login(self.socket, self.user, self.password))
+        return lag_queries.ask(self.service, self._login)
 
     def _reached(self, at_s: int) -> None:
         self.file("reached").write_text(str(at_s))
@@ -221,26 +256,63 @@ class Replication(Agent):
 
     def _store(self, own: Answer, delay: str | None, others: Mapping[str, ReplicationLag]) -> None:
         """Store the verdicts that this measurement changes."""
-        if not (own.primary or any(each.primary for each in others.values())):
-            return
-        holder = replication_record.PROPERTY_SET.format(self.resource)
-        prefix = copy_verdict.PREFIX.format(self.resource)
         try:
-            query = cluster_tool("cibadmin"), "-Q", "--xpath", f"//cluster_property_set[@id='{holder}']"
-            # The query fails for a set that does not exist.
-            stored = _verdicts_in(self.run(*query, check=False, timeout_s=STORE_S), prefix)
-            if not (own.primary or _primary_of(own, others)) and self.node in stored:
-                return  # That primary may have died since. If it lives, it stores the verdict.
-            wanted = {self.node: Standing.CURRENT if own.primary or delay in FOLLOWING else Standing.BEHIND}
-            if own.primary:
-                wanted |= dict.fromkeys(_disconnected(own, others, stored.keys() - {self.node}), Standing.BEHIND)
-            for node, standing in wanted.items():
-                if node not in stored or stored[node].standing is not standing:
-                    text = Verdict(standing, int(time.time()) if standing is Standing.BEHIND else 0).text()
-                    words = ("--type", "crm_config", "-s", holder, "-n", f"{prefix}{node}", "-v", text)
-                    self.run(cluster_tool("crm_attribute"), *words, timeout_s=STORE_S)
+            stored = self._verdicts()
+            for node, standing in _judged(self.node, own, delay, others, stored).items():
+                former = stored.get(node)
+                if former is None or former.standing is not standing:
+                    self._put(node, Verdict(standing, int(time.time()) if standing is Standing.BEHIND else 0))
+                elif former.needs and own.primary:  # The writes have gone on.
+                    self._put(node, former._replace(needs=""))
         except AgentFailure as error:
             self.log(f"the verdict about the copies was not stored: {error}", "WARNING")
+
+    def _verdicts(self) -> dict[str, Verdict]:
+        said = self.run(cluster_tool("cibadmin"), "-Q", "-o", "crm_config", timeout_s=STORE_S)
+        return _verdicts_in(said, copy_verdict.PREFIX.format(self.resource))
+
+    def _put(self, node: str, verdict: Verdict) -> None:
+        holder, prefix = (each.format(self.resource) for each in (replication_record.PROPERTY_SET, copy_verdict.PREFIX))
+        words = ("--type", "crm_config", "-s", holder, "-n", f"{prefix}{node}", "-v", verdict.text())
+        self.run(cluster_tool("crm_attribute"), *words, timeout_s=STORE_S)
+
+    # --- the end of a primary
+
+    def _hand_over(self, end: Place | None, successors: set[str]) -> None:
+        """Bar the standbys that do not reach `end` in time, or all if it is unknown."""
+        patient_until_s = time.monotonic() + self.timeout_s * CONFIRM_SHARE
+        for left_s in poll(self.timeout_s * 2 * CONFIRM_SHARE, LOOK_AGAIN_S):
+            try:
+                self._retire(end)
+                others, stored = self._of_others(), self._verdicts()
+                lacking = _lacking(end, others, stored) - {self.node}
+                # Nobody waits for a copy that was behind anyway, or for a third one beside a complete successor.
+                awaited = {node for node in lacking & others.keys() if node not in stored or _may_serve(stored[node])}
+                is_settled = end is None or not awaited or (successors and not successors & lacking)
+                if is_settled or time.monotonic() >= patient_until_s:
+                    return self._bar(lacking, end, stored)
+                self._have_measured(awaited)
+            except AgentFailure:
+                if not left_s:  # A busy cluster is asked again.
+                    raise
+        return None
+
+    def _retire(self, end: Place | None) -> None:
+        """Replace the last measurement. A standby that has reached that would take its verdict back."""
+        record = ReplicationLag(int(time.time()), False, *(end or ()))
+        self._set(f"{replication_lag.PREFIX}{self.resource}", record.text(), "--private")
+
+    def _have_measured(self, nodes: Iterable[str]) -> None:
+        for node in nodes:
+            # A remote node cannot be asked, so its next monitor answers.
+            with suppress(ApiError), Client(timeout_s=STORE_S) as client:
+                client.call("replication.measure", resource=self.instance, node=node)
+
+    def _bar(self, nodes: Iterable[str], end: Place | None, stored: Mapping[str, Verdict]) -> None:
+        for node in sorted(nodes):
+            since_s = (node in stored and stored[node].since_s) or int(time.time())
+            self._put(node, Verdict(Standing.BEHIND, since_s, end.text() if end else ""))
+            self.log(f"{node} has not confirmed the last writes of {self.resource}, so it is not promoted", "WARNING")
 
     # --- the data of a former primary
 
@@ -309,6 +381,34 @@ def _primary_of(own: Answer, others: Mapping[str, ReplicationLag]) -> Replicatio
     """Return the last measurement of the primary to which a standby is connected."""
     found = (each for each in others.values() if each.primary and each.source == own.source)
     return None if own.primary else next(found, None)
+
+
+def _judged(
+    me: str, own: Answer, delay: str | None, others: Mapping[str, ReplicationLag], stored: Mapping[str, Verdict]
+) -> dict[str, Standing]:
+    """Return what a measurement on the node `me` proves about the copies."""
+    if own.primary:
+        return {me: Standing.CURRENT} | dict.fromkeys(_disconnected(own, others, stored.keys() - {me}), Standing.BEHIND)
+    if not any(each.primary for each in others.values()):
+        end = replication_lag.place_in(stored[me].needs) if me in stored else None
+        return {me: Standing.CURRENT} if end and own.applied and own.applied.includes(end) else {}
+    if _primary_of(own, others) is None and me in stored:
+        return {}  # That primary may have died since. If it lives, it stores the verdict.
+    return {me: Standing.CURRENT if delay in FOLLOWING else Standing.BEHIND}
+
+
+def _lacking(end: Place | None, others: Mapping[str, ReplicationLag], stored: Mapping[str, Verdict]) -> set[str]:
+    """Return the nodes that have not shown that they have everything up to `end`.
+
+    A meter of 0.6.0 has neither a verdict nor `applied`. It is left out, because it would never take a verdict back.
+    """
+    places = {node: place for node, each in others.items() if (place := replication_lag.place_in(each.applied))}
+    return {node for node in (*stored, *places) if not (end and node in places and places[node].includes(end))}
+
+
+def _may_serve(verdict: Verdict) -> bool:
+    """Return whether a copy could be promoted, now or as soon as it has reached the end of an earlier primary."""
+    return verdict.standing is not Standing.BEHIND or bool(verdict.needs)
 
 
 def _disconnected(own: Answer, others: Mapping[str, ReplicationLag], nodes: set[str]) -> set[str]:

@@ -6,9 +6,12 @@ A question that fails is no answer: it raises `NoAnswer` with the words of the d
 import re
 import shutil
 import subprocess
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.formats.replication_lag import Place
 from agents.common.linux import presence
 from agents.common.process import programs
 
@@ -20,6 +23,7 @@ _REDIS_SOCKET: Final = "/var/run/redis/redis.sock"
 _MYSQL_SOCKETS: Final = ("/var/run/mysqld/mysqld.sock", "/var/lib/mysql/mysql.sock", "/run/mysql/mysql.sock")
 """The usual sockets of Debian, of the upstream agents, and of SUSE."""
 _SYNTAX_ERROR: Final = "ERROR 1064"
+_ROLE: Final = "SELECT @@global.read_only AS standby, @@global.server_id AS id"
 
 
 class NoAnswer(Exception):
@@ -37,6 +41,7 @@ class Login(NamedTuple):
 class Answer(NamedTuple):
     """State of a database. `source` and `position`: see `ReplicationLag`. A standby without a source is disconnected.
 
+    `applied`: how far a standby has come, with or without a connection.
     `applying_s`: the age of the received change that a standby is applying. The rest is known only of Redis.
     `standbys`: how many are connected to a primary. `former` and `fork`: see `ReplicationLag`. `pid`: the server's.
     """
@@ -49,6 +54,7 @@ class Answer(NamedTuple):
     former: str = ""
     fork: int | None = None
     pid: int = 0
+    applied: Place | None = None
 
 
 def client_of(service: str) -> str:
@@ -61,8 +67,24 @@ def client_of(service: str) -> str:
 
 def ask(service: str, login: Login) -> Answer:
     """Return the state of the local database. Raise NoAnswer."""
-    try:
+    with _understanding(service):
         return _redis(login) if service == "redis" else _mysql(client_of(service), login)
+
+
+def final_place(service: str, login: Login) -> Place:
+    """Return the end of all that the local database has written as a primary. Raise NoAnswer."""
+    with _understanding(service):
+        if service != "redis":
+            client = client_of(service)
+            return Place(_query(client, login, _ROLE)["id"], *_end_of_log(client, login))
+        own = _redis(login)  # A demoted server keeps its stream until it follows another one.
+        return own.applied or Place(own.source, *own.position)
+
+
+@contextmanager
+def _understanding(service: str) -> Iterator[None]:
+    try:
+        yield
     except (KeyError, ValueError) as error:
         raise NoAnswer(f"the answer of {service} has a missing or unexpected value: {error}") from None
 
@@ -93,36 +115,43 @@ def _redis(login: Login) -> Answer:
         standbys = int(info["connected_slaves"]) if "connected_slaves" in info else None
         position = 0, int(info["master_repl_offset"])
         return found._replace(source=info["master_replid"], position=position, standbys=standbys)
+    found = found._replace(applied=Place(info["master_replid"], 0, int(info["master_repl_offset"])))
     if info["master_link_status"] != "up":
         return found
     return found._replace(source=info["master_replid"], position=(0, int(info["slave_repl_offset"])))
 
 
 def _mysql(client: str, login: Login) -> Answer:
+    server = _query(client, login, _ROLE)
+    if server["standby"] in ("0", "OFF"):  # MariaDB 12 answers with words, and has several for "on".
+        return Answer(True, server["id"], _end_of_log(client, login))
+    status = _query(client, login, "SHOW SLAVE STATUS", "SHOW REPLICA STATUS")
+    applied = None
+    if file := status.get("Relay_Master_Log_File"):
+        applied = Place(status["Master_Server_Id"], *_place(file, status["Exec_Master_Log_Pos"]))
+    if status.get("Slave_IO_Running") != "Yes" or status["Seconds_Behind_Master"] == "NULL":
+        return Answer(False, applied=applied)
+    received = _place(status["Master_Log_File"], status["Read_Master_Log_Pos"])
+    return Answer(False, status["Master_Server_Id"], received, int(status["Seconds_Behind_Master"]), applied=applied)
+
+
+def _end_of_log(client: str, login: Login) -> tuple[int, int]:
+    if not (log := _query(client, login, "SHOW MASTER STATUS", "SHOW BINARY LOG STATUS")):
+        raise NoAnswer("the database writes no binary log")
+    return _place(log["File"], log["Position"])
+
+
+def _query(client: str, login: Login, statement: str, renamed: str = "") -> dict[str, str]:
+    """Return the first row. MySQL 8.4 knows only the `renamed` statement, with new names for the columns."""
     socket = login.socket or next((each for each in _MYSQL_SOCKETS if presence.exists(Path(each))), "")
     command = (client, *(("-S", socket) if socket else ()), *(("-u", login.user) if login.user else ()), "--vertical")
-
-    def query(statement: str, renamed: str = "") -> dict[str, str]:
-        """Return the first row. MySQL 8.4 knows only the `renamed` statement, with new names for the columns."""
-        try:
-            return _fields(_run((*command, "-e", statement), "MYSQL_PWD", login.password))
-        except NoAnswer as error:
-            if not renamed or _SYNTAX_ERROR not in str(error):
-                raise
-        row = query(renamed)
-        return {name.replace("Source", "Master").replace("Replica_", "Slave_"): value for name, value in row.items()}
-
-    server = query("SELECT @@global.read_only AS standby, @@global.server_id AS id")
-    if server["standby"] in ("0", "OFF"):  # MariaDB 12 answers with words, and has several for "on".
-        log = query("SHOW MASTER STATUS", "SHOW BINARY LOG STATUS")
-        if not log:
-            raise NoAnswer("the database writes no binary log")
-        return Answer(True, server["id"], _place(log["File"], log["Position"]))
-    status = query("SHOW SLAVE STATUS", "SHOW REPLICA STATUS")
-    if status.get("Slave_IO_Running") != "Yes" or status["Seconds_Behind_Master"] == "NULL":
-        return Answer(False)
-    received = _place(status["Master_Log_File"], status["Read_Master_Log_Pos"])
-    return Answer(False, status["Master_Server_Id"], received, int(status["Seconds_Behind_Master"]))
+    try:
+        return _fields(_run((*command, "-e", statement), "MYSQL_PWD", login.password))
+    except NoAnswer as error:
+        if not renamed or _SYNTAX_ERROR not in str(error):
+            raise
+    row = _query(client, login, renamed)
+    return {name.replace("Source", "Master").replace("Replica_", "Slave_"): value for name, value in row.items()}
 
 
 def _place(file: str, offset: str) -> tuple[int, int]:

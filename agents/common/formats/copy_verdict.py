@@ -22,17 +22,23 @@ class Standing(StrEnum):
 
 
 class Verdict(NamedTuple):
-    """`since_s`: when the copy was found to be behind, in epoch seconds; 0 if it was not."""
+    """`since_s`: when the copy was found to be behind, in epoch seconds; 0 if it was not.
+
+    `needs`: the `replication_lag.Place` at which a demoted primary has ended. A copy that reaches it lacks nothing.
+    """
 
     standing: Standing
     since_s: int = 0
+    needs: str = ""
 
     def text(self) -> str:
-        return f"{self.standing} since={self.since_s}" if self.since_s else str(self.standing)
+        since = f" since={self.since_s}" if self.since_s else ""
+        return f"{self.standing}{since}{f' needs={self.needs}' if self.needs else ''}"
 
 
 def parse(text: str) -> Verdict:
     """Return the verdict in the value of a property. An unknown value is no proof that the copy is current."""
+    text, _, needs = text.partition(" needs=")
     word, _, since = text.partition(" since=")
     is_time = since.isascii() and since.isdecimal() and len(since) <= 10
-    return Verdict(Standing(word) if word in Standing else Standing.BEHIND, int(since) if is_time else 0)
+    return Verdict(Standing(word) if word in Standing else Standing.BEHIND, int(since) if is_time else 0, needs)

@@ -13,6 +13,29 @@ QUESTION: Final = "{}-question"
 """The private attribute with which the daemon asks the keeper of folders to measure. Its number only grows."""
 
 
+class Place(NamedTuple):
+    """A place in the stream of changes that `source` identifies."""
+
+    source: str
+    file: int
+    offset: int
+
+    def includes(self, other: Place) -> bool:
+        return self.source == other.source and self >= other
+
+    def text(self) -> str:
+        return f"{self.source}-{self.file}-{self.offset}"
+
+
+def place_in(text: str) -> Place | None:
+    """Return the place that `Place.text` has written; None for any other text."""
+    try:
+        source, file, offset = text.rsplit("-", 2)
+        return Place(source, int(file), int(offset))
+    except ValueError:
+        return None
+
+
 class ReplicationLag(NamedTuple):
     """State of one database at the time `at_s`, in epoch seconds.
 
@@ -35,6 +58,8 @@ class ReplicationLag(NamedTuple):
     former: str = ""
     """The stream that a primary of Redis has continued. It has all of that stream before the offset `fork`."""
     fork: int | None = None
+    applied: str = ""
+    """The `Place` up to which a standby has applied the changes. It is also known without a connection."""
 
     @property
     def position(self) -> tuple[int, int]:
@@ -70,6 +95,7 @@ def parse(text: str) -> ReplicationLag | None:
             int(fields["answer"]) if "answer" in fields else None,
             fields.get("former", ""),
             int(fields["fork"]) if "fork" in fields else None,
+            fields.get("applied", ""),
         )
     except KeyError, ValueError:
         return None

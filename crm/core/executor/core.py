@@ -109,6 +109,14 @@ class Executor:
         orders = ((name, self._resources[name].definition) for name in self.active_resources(agent))
         return {name: dict(order.parameters) for name, order in orders if order is not None}
 
+    def last_parameters(self, agent: AgentId) -> dict[str, dict[str, str]]:
+        """Return the own parameters with which each resource of an agent runs here, or has last run."""
+        return {
+            each.id: {name: value for name, value in each.definition.parameters.items() if not name.startswith(META)}
+            for each in self._resources.values()
+            if each.agent == agent and each.definition is not None
+        }
+
     def is_holding(self, resource_id: str) -> bool:
         """Return whether the running agent is a monitor that has last found its resource well, as it should be.
 

@@ -33,7 +33,7 @@ from crm.core.executor.statefiles import StateFiles
 from crm.core.executor.types import BackingOff, CancelTimer, Effect, Order, Persist, Report, Run, SetTimer
 from crm.daemon.base.clock import epoch_s, now_ms
 from crm.daemon.base.tasks import Broken, Tasks
-from crm.daemon.executor import prepare_operation
+from crm.daemon.executor import demotions, prepare_operation
 from crm.daemon.executor.agent_metadata import Learning
 
 CONNECTION: Final = AgentId("ocf", "pacemaker", "remote")
@@ -92,7 +92,6 @@ class LocalExecutor:
         self.runner = runner
         self.listeners: list[Callable[[Operation, OperationResult], None]] = []
         """Callbacks that get every operation and its result, with the agent's output."""
-        self.guards: list[Guard] = []
         self.reconfigured: list[Callable[[], None]] = []
         """Callbacks for each new configuration."""
         self.preparations: list[Callable[[Operation], Awaitable[None]]] = []
@@ -105,6 +104,8 @@ class LocalExecutor:
         self._exits = ExitWatch(runner.paths.rsctmp, self.monitor_now, self._on_start)
         self._inputs = InputWatch(runner.paths.rsctmp, self.monitor_now)
         self._prepared = partial(prepare_operation.run, runner, certify=host.certify, secrets=host.secrets)
+        meters = partial(self.core.last_parameters, demotions.METER)
+        self.guards: list[Guard] = [demotions.Demotions(meters, self._prepared)]
         callbacks = self._holds, self.monitor_now, self._tell, self._on_start
         self._upkeep = Upkeep(runner, self._prepared, *callbacks) if runner.supervises else None
         self._running = Tasks(host.broken)

@@ -114,7 +114,7 @@ def choose_promoted(run: Run, clone: Clone) -> None:
 
 def _by_data(run: Run, clone: Clone, scores: PromotionScores, rank: dict[Resource, int]) -> dict[Resource, int]:
     """Return the ranks in the order in which the instances may be promoted (spec: Copies that may lack data)."""
-    held = holds.held(data for data in run.replicated if data.clone is clone)
+    held = holds.held(data for data in run.replicated if data.clone is clone) - _only_choices(run, clone)
     barred = bars.barred(data for data in run.replicated if data.clone is clone)
     trusted, last = {}, {}
     for instance in run.children[clone.index]:
@@ -127,6 +127,10 @@ def _by_data(run: Run, clone: Clone, scores: PromotionScores, rank: dict[Resourc
             score, is_set = scores.of(instance, node)
             last[instance] = min(rank[instance], score if is_set else -1)
     return mirrors.fitting_first(run, clone, trusted) | dict(sorted(last.items(), key=lambda each: -each[1]))
+
+
+def _only_choices(run: Run, clone: Clone) -> frozenset[Node]:
+    return bars.only_choices(data for data in run.replicated if data.clone is clone)
 
 
 def _set_priority(
@@ -147,7 +151,7 @@ def _set_priority(
     role = run.next_role_of(instance)
     if role is Role.STARTED or role is Role.UNKNOWN:
         score, is_set = scores.of(instance, node)
-        run.priority[index] = score if is_set else -1
+        run.priority[index] = score if is_set or node in _only_choices(run, clone) else -1
         if not is_set and any(leaf.agent == MARIADB and node in leaf.promoted_on for leaf in instance.leaves()):
             # This agent gives no score to a primary that a move has chosen. It must not fall when the move ends.
             run.priority[index] = 0

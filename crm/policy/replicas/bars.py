@@ -40,6 +40,19 @@ def reason(copies: Copies, node: Node) -> str:
     return "" if lack is None or copies.is_disposable or holds.is_agreed(copies, node) else lack.text
 
 
+def only_choices(of_clone: Iterable[Copies]) -> frozenset[Node]:
+    """Return the last primary, if it runs unpromoted beside copies that are all barred. It needs no score.
+
+    MariaDB's agent gives its only score to the copy that it has elected, even if that is a barred one.
+    """
+    return frozenset(
+        last
+        for copies in of_clone
+        if not copies.primaries and (last := copies.last_primary) is not None and len(copies.running) > 1
+        if [node for node in copies.running if not reason(copies, node)] == [last]
+    )
+
+
 def chosen(copies: Copies) -> Node | None:
     """Return the node that a person has named, until there is a primary."""
     named = (node for node, each in copies.verdicts.items() if each.standing is Standing.CHOSEN)

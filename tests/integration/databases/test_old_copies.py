@@ -116,6 +116,42 @@ def test_redis_under_constant_writes_keeps_nothing_at_a_planned_switch_and_fails
     pair.serves(new)
 
 
+@pytest.mark.needs("redis-server", "ocf:heartbeat:redis", "nft")
+def test_redis_keeps_each_acknowledged_write_if_its_link_stalls_just_before_a_planned_switch(pair):
+    old, new = pair.old, pair.new
+
+    def stall_and(command):
+        pair.says(old, f"{new} follows the primary")
+        pair.sh(new, STALL)
+        pair.sh(old, f"{CLI} -h {IP} -r 20 incr orders > /dev/null; {command}")
+        pair.says(new, "needs=", "cibadmin -Q -o crm_config")
+
+    def loses_nothing(node):
+        pair.serves(node)
+        last = int(pair.sh(new, "sort -n /run/acknowledged | tail -n 1"))
+        assert int(pair.redis(node, "get orders")) >= last > 0
+        # A number that comes twice was acknowledged by one primary, and unknown to the next one.
+        assert not pair.sh(new, "sort /run/acknowledged | uniq -d")
+
+    # No monitor may see the stall before the switch does.
+    pair.sh(old, "crm --force --wait configure set cache-delay.monitor.interval 1h")
+    writer = f"while :; do {CLI} -h {IP} incr orders | grep -x [0-9][0-9]* >> /run/acknowledged; sleep 0.05; done"
+    pair.sh(new, f"systemd-run --working-directory=/run bash -fc '{writer}'")
+    stall_and(f"crm_attribute -N {old} -n standby -v on")
+    pair.says(new, f"Let cache run on {old} again")
+    pair.sh(new, f"nft delete table ip stall; crm --force node online {old}")
+    loses_nothing(old)
+
+    pair.sh(new, "crm resource switchover cache")
+    loses_nothing(new)
+    old, new = new, old
+    pair.sh(new, f"systemd-run --working-directory=/run bash -fc '{writer}'")
+    stall_and(f"crm --force configure location there cache-copies role=Promoted inf: {new}")
+    loses_nothing(old)
+    pair.sh(new, "nft delete table ip stall; crm --force configure set cache-delay.monitor.interval 10s")
+    loses_nothing(new)
+
+
 @pytest.mark.needs("pg_ctlcluster", "rsync")
 @pytest.mark.parametrize("ban", ["", "location not-n3 db-copies role=Promoted -inf: n3"], ids=["free", "banned"])
 def test_postgresql_from_a_snapshot_does_not_serve_beside_a_newer_standby(ban):

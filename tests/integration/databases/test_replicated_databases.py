@@ -150,6 +150,22 @@ class TestRedis:
         assert pair.roles() == (new, old)
         assert int(pair.sh(new, f"{CLI} get count")) >= acknowledged > 0
 
+    def test_an_edit_beside_a_link_that_has_just_stalled_loses_no_write(self, pair: Pair) -> None:
+        old, new = pair.roles()
+        pair.sh(old, f"crm resource switchover dbs; {CLI} -h {new} del orders")
+        old, new = new, old
+        pair.stall(new)
+        pair.sh(old, f"{CLI} -r -1 -i 0.01 incr orders > /run/acknowledged 2>&1 &")
+        pair.sh(old, f"crm --force configure location there dbs role=Promoted inf: {new}")
+        pair.lab.wait(lambda: "needs=" in pair.sh(old, "cibadmin -Q -o crm_config"), "the standby is not barred")
+        assert pair.roles() == (old, new)
+        acknowledged = int(pair.sh(old, "grep -x '[0-9]*[0-9]' /run/acknowledged | tail -n 1"))
+        assert int(pair.sh(old, f"{CLI} get orders")) >= acknowledged > 0
+
+        pair.resume(new)
+        pair.sh(old, "crm --force configure delete there; crm resource switchover dbs")
+        assert pair.roles() == (new, old) and int(pair.sh(new, f"{CLI} get orders")) >= acknowledged
+
     def test_an_update_of_the_primary_waits_for_both_copies(self, pair: Pair) -> None:
         old, new = pair.roles()
         pair.stall(new)
@@ -200,6 +216,23 @@ class TestMariadb:
         pair.sh(old, "crm_resource --force-check -r db")  # This is when the agent would elect another primary.
         assert pair.roles() == (new, old) and pair.constraints() == 0
         assert pair.sh(new, "mariadb -Ne 'select count(*) from app.t where i < 0'") == "1"
+
+    def test_an_edit_beside_a_link_that_has_just_stalled_loses_no_write(self, pair: Pair) -> None:
+        old, new = pair.roles()
+        pair.lab.wait(lambda: pair.standby().get("progress") == "follows", "the standby does not follow")
+        # No monitor may see the stall before the switch does.
+        pair.sh(old, "crm --force --wait configure set delay.monitor.interval 1h")
+        pair.stall(new)
+        pair.sh(old, "mariadb -e 'set global rpl_semi_sync_master_timeout = 1; insert into app.t values (0)'")
+        pair.sh(old, f"crm --force configure location there dbs role=Promoted inf: {new}")
+        pair.lab.wait(lambda: "needs=" in pair.sh(old, "cibadmin -Q -o crm_config"), "the standby is not barred")
+        assert pair.roles() == (old, new)
+
+        pair.resume(new)
+        pair.sh(old, "crm --force configure set delay.monitor.interval 5s")
+        pair.lab.wait(lambda: pair.is_primary(new), "the switch does not follow when the standby has caught up")
+        assert pair.sh(new, "mariadb -Ne 'select count(*) from app.t where i = 0'") == "1"
+        pair.sh(old, "crm --force --wait configure delete there")
 
     def test_a_move_does_not_promote_its_node_with_old_data_after_a_crash(self, pair: Pair) -> None:
         other, preferred = pair.roles()

@@ -2,6 +2,7 @@
 
 import asyncio
 import random
+import re
 import time
 from dataclasses import dataclass
 from pathlib import Path
@@ -34,8 +35,8 @@ class Node:
         change = 'case $3 in -U) echo "$4" > $2 ;; -D) rm -f $2 ;; -Q) cat others ;; esac'
         self.write("attrd_updater", f"cd {self.folder}; {change}")
         self.write("crm_attribute", f'cd {self.folder}; echo "<nvpair name=\\"$6\\" value=\\"$8\\"/>" > $6')
-        self.write("cibadmin", f"cat {self.folder}/db-copy-on-*")
-        self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder)
+        self.write("cibadmin", f"cat {self.folder}/db-copy-on-* || true")
+        self.paths = AgentPaths(rsctmp=self.folder / "state", tools=self.folder, run_dir=self.folder)
         self.service = "redis"
         self.primary(source="1", offset=500)
 
@@ -59,6 +60,22 @@ class Node:
     def run(self, action: str, **parameters: str) -> OperationResult:
         values = {"resource": "db", "service": self.service, **parameters}
         return asyncio.run(Runner(self.paths).run(Operation(REPLICATION, action, "d", values, timeout_ms=60_000)))
+
+    def demoted(self, **parameters: str) -> str:
+        """Return the verdict about the node `far` after the notification of a demotion."""
+        values = {"resource": "db", "service": self.service, **parameters}
+        meta = {"CRM_meta_notify_type": "post", "CRM_meta_notify_operation": "demote", "CRM_meta_timeout": "300"}
+        operation = Operation(REPLICATION, "notify", "d", values, meta, timeout_ms=60_000)
+        assert asyncio.run(Runner(self.paths).run(operation)).ok
+        stored = self.folder / "db-copy-on-far"
+        return re.sub(r" since=\d+", "", stored.read_text().split('"')[3]) if stored.exists() else ""
+
+    def standby(self, applied: str | None, verdict: str = "current") -> None:
+        """Describe the node `far`. None: it publishes nothing."""
+        record = ReplicationLag(0, False, "1", applied=applied or "")
+        (self.folder / "others").write_text("" if applied is None else f'host="far" value="{record.text()}"')
+        if verdict:
+            (self.folder / "db-copy-on-far").write_text(f'<nvpair name="db-copy-on-far" value="{verdict}"/>')
 
     def delay(self, action: str = "start") -> str | None:
         assert self.run(action).ok
@@ -133,6 +150,57 @@ def test_the_primary_judges_a_standby_that_gets_no_changes(
     (node.folder / "others").write_text("" if source is None else record)
     node.redis(REDIS.format("master", "") + f"connected_slaves:{connected}")
     assert (node.delay(), node.verdicts()) == (None, {"here": "current", "far": verdict})
+
+
+@pytest.mark.parametrize(
+    ("applied", "before", "after"),
+    [
+        ("1-0-500", "current", "current"),
+        ("1-0-499", "current", "behind needs=1-0-500"),
+        ("1-0-499", "", "behind needs=1-0-500"),
+        ("2-0-900", "current", "behind needs=1-0-500"),
+        (None, "current", "behind needs=1-0-500"),
+        ("", "", ""),
+    ],
+    ids=["complete", "stalled", "never judged", "another stream", "silent", "0.6.0"],
+)
+def test_a_demotion_bars_a_standby_without_the_last_write(node: Node, applied: str, before: str, after: str) -> None:
+    node.redis(REDIS.format("slave", "down"))
+    node.standby(applied, before)
+    assert node.demoted() == after
+    assert not (node.folder / "measurement-db").exists()  # The meter has stopped before the demotion.
+
+
+def test_a_demotion_bars_no_copy_of_a_cache(node: Node) -> None:
+    node.standby("1-0-499")
+    assert node.demoted(disposable="true") == "current"
+
+
+@pytest.mark.parametrize(("applied", "verdict"), [("1-2-500", "current"), ("1-1-900", "behind needs=1-2-500")])
+def test_a_demoted_mariadb_ends_with_its_own_log(node: Node, applied: str, verdict: str) -> None:
+    node.sql("1", "SHOW MASTER STATUS", LOG)
+    node.standby(applied)
+    assert node.demoted() == verdict
+
+
+def test_a_demoted_primary_that_has_just_stopped_answering_bars_all(node: Node) -> None:
+    node.delay()
+    node.standby("1-0-500")
+    node.redis("BUSY")
+    assert node.demoted() == "behind"
+    node.delay("monitor")
+    node.standby("1-0-500")
+    assert node.demoted() == "current"
+
+
+@pytest.mark.parametrize(("needs", "verdict"), [("1-0-500", "current"), ("1-0-501", "behind"), ("2-0-5", "behind")])
+def test_a_standby_that_gets_the_last_write_later_needs_no_primary(node: Node, needs: str, verdict: str) -> None:
+    node.delay()
+    (stored,) = node.folder.glob("db-copy-on-*")
+    stored.write_text(stored.read_text().replace("current", f"behind since=5 needs={needs}"))
+    (node.folder / "others").write_text("")
+    node.redis(REDIS.format("slave", "down"))
+    assert node.verdicts() == {"here": verdict}
 
 
 def test_a_verdict_that_cannot_be_stored_fails_no_monitor(node: Node) -> None:

@@ -44,6 +44,16 @@ def test_the_verdict_outlasts_the_primary_and_a_restart_and_no_preference_lifts_
     assert paper.roles() == "n1* n2"
 
 
+@pytest.mark.parametrize(
+    ("verdict", "roles"), [("behind since=1700000000 needs=1-2-300", "n1* n2"), ("current", "n1 n2*")]
+)
+def test_the_last_primary_needs_no_score_if_its_agent_has_elected_a_barred_copy(verdict: str, roles: str) -> None:
+    paper = judged(verdict, MARIADB)
+    paper.set("n2", "master-data", "100")
+    restart(paper, "n1", None)
+    assert paper.roles() == roles
+
+
 def test_a_standby_that_has_only_lost_its_primary_takes_over() -> None:
     assert without_primary(judged("current")).roles() == "n2*"
 
