@@ -4,6 +4,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from crm.admin.commands.risks import RiskCode
 from crm.policy.reasons.words import listed
 
 MAX_NAMED: Final = 6
@@ -16,7 +17,7 @@ class Advice:
 
     `better`: a statement of the configure language, or a command that begins with `crm`; "" if a person has to decide.
     `endangers`: the thing that would run twice, or whose data would be destroyed, once for each resource that does it.
-    An edit of a running cluster that adds one needs the name of the risk (`data_risks.added`).
+    An edit of a running cluster that adds one needs the name of the `risk` (`data_risks.added`).
     """
 
     code: str
@@ -24,6 +25,7 @@ class Advice:
     message: str
     better: str = ""
     endangers: tuple[str, ...] = ()
+    risk: RiskCode = RiskCode.MULTIPLE_ACTIVE
 
 
 def some(names: Sequence[str]) -> str:

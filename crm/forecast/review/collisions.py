@@ -19,6 +19,7 @@ from crm.cib.settings import Reader
 from crm.forecast.review.advice import Advice, some
 from crm.forecast.review.dependencies import Dependencies
 from crm.forecast.review.self_starting import own_unit
+from crm.forecast.review.values import is_stopped
 lazy from crm.policy.hosts import Hosts
 
 _HARM: Final = {
@@ -34,7 +35,7 @@ _HARM: Final = {
     Kind.PORT: "on one node, the second one cannot start",
 }
 """What happens if two resources on one node claim the same thing."""
-_ONLY_DISTURBING: Final = frozenset((Kind.MOUNT_POINT, Kind.EXPORT, Kind.FSID, Kind.PORT))
+_ONLY_DISTURBING: Final = frozenset((Kind.EXPORT, Kind.FSID, Kind.PORT))
 """The other kinds run twice, or lose their data."""
 _ONLY_A_PART: Final = "on one node, only the first one can listen there"
 """The harm for a port that a resource may open after its start."""
@@ -49,6 +50,7 @@ def collisions(cib: etree._Element) -> Iterator[Advice]:
     if not contested and not mirrored:
         return
     apart = _separation(cib)
+    stopped = {each.get("id") for each in cib.iterfind("*/resources//primitive") if is_stopped(settings, each)}
     for mirror, owner, folder in mirrored:
         if not apart(mirror, owner):
             yield Advice(
@@ -63,11 +65,13 @@ def collisions(cib: etree._Element) -> Iterator[Advice]:
         shared = kind is Kind.DATA_FOLDER and _is_shared(settings, thing)
         if shared or not all(apart(*pair) for pair in combinations(names, 2)):
             harm = _HARM[kind] if all(each.kind is kind for each in owners.values()) else _ONLY_A_PART
+            users = [name for name in names if kind is not Kind.MOUNT_POINT or name not in stopped]
+            meet = shared or not all(apart(*pair) for pair in combinations(users, 2))
             yield Advice(
                 f"{kind}-twice",
                 f"primitive {names[1]}",
                 f"{some(names)} have the same {kind.replace('-', ' ')}, {thing}: {harm}; give each its own",
-                endangers=() if kind in _ONLY_DISTURBING else (thing,) * len(names),
+                endangers=(thing,) * len(users) if meet and kind not in _ONLY_DISTURBING else (),
             )
 
 

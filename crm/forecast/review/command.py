@@ -124,7 +124,7 @@ class Review:
         found = [
             *self.own_costs,
             *(self._of_settings if kinds & _OF_SETTINGS else ()),
-            *(self._of_collisions if Kind.TWO_WRITERS in kinds else ()),
+            *(self._of_collisions if kinds & {Kind.TWO_WRITERS, Kind.DATA} else ()),
             *(self._of_volumes if Kind.LEFT_BEHIND in kinds else ()),
             *(self._of_departure if kinds & _OF_DEPARTURE else ()),
             *(self._of_new_primary if Kind.STRANDED in kinds else ()),
@@ -212,7 +212,10 @@ class Review:
 
     @cached_property
     def _of_collisions(self) -> tuple[Cost, ...]:
-        return tuple(Cost.named(Kind.TWO_WRITERS, each) for each in data_risks.added(self.before, self.after))
+        return tuple(
+            Cost.named(Kind.TWO_WRITERS if each.code is RiskCode.MULTIPLE_ACTIVE else Kind.DATA, each)
+            for each in data_risks.added(self.before, self.after)
+        )
 
     @cached_property
     def _of_volumes(self) -> tuple[Cost, ...]:

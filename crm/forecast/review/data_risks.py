@@ -18,7 +18,7 @@ from collections.abc import Iterator
 from lxml import etree
 
 from agents.common.durations import milliseconds
-from crm.admin.commands.risks import Risk, RiskCode
+from crm.admin.commands.risks import Risk
 from crm.admin.verbs.fence.fence_reach import not_fenceable, without_device
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
@@ -44,7 +44,7 @@ def risks(cib: etree._Element) -> list[Advice]:
 
 
 def added(base: etree._Element, root: etree._Element) -> Iterator[Risk]:
-    """Yield what an edit newly lets run twice, or lets two resources destroy.
+    """Yield what an edit newly lets run twice, lets two resources destroy, or lets a planned switch lose.
 
     An earlier mistake counts for nothing, so that a person can still stop, rename or delete its resources.
     """
@@ -55,7 +55,7 @@ def added(base: etree._Element, root: etree._Element) -> Iterator[Risk]:
     new = _count(found) - _count(_of_things(base) if found else [])
     for each in found:
         if (each.code, each.endangers[0]) in new:
-            yield Risk(RiskCode.MULTIPLE_ACTIVE, "", f"{each.element}: {each.message}.")
+            yield Risk(each.risk, "", f"{each.element}: {each.message}.")
 
 
 def _of_things(cib: etree._Element) -> list[Advice]:
@@ -63,7 +63,8 @@ def _of_things(cib: etree._Element) -> list[Advice]:
 
 
 def _placed(cib: etree._Element) -> list[bytes]:
-    return [xml.to_bytes(each) for name in ("resources", "constraints") for each in cib.iterfind(f"*/{name}")]
+    sections = ("resources", "constraints", "rsc_defaults")
+    return [xml.to_bytes(each) for name in sections for each in cib.iterfind(f"*/{name}")]
 
 
 def _count(found: list[Advice]) -> Counter[tuple[str, str]]:

@@ -17,7 +17,7 @@ to name a loop, or if a constraint keeps resources apart.
 import graphlib
 import itertools
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from lxml import etree
@@ -33,6 +33,7 @@ ORDER: Final = "order"
 PLACE: Final = "colocation"
 TICKET: Final = "ticket"
 GROUP: Final = "group"
+_PROMOTED: Final = ("promoted", "master")
 _OPTIONAL: Final = ("optional", "serialize")
 
 
@@ -41,7 +42,7 @@ class Need:
     """Dependency: `second` needs `first`.
 
     `kind`: order, colocation, group or ticket. `reason`: the object that defines it, such as `order o1`. `firm`:
-    `second` cannot run without `first`.
+    `second` cannot run without `first`. `promoted`: it has to be beside the promoted instance of `first`.
     """
 
     first: str
@@ -49,6 +50,7 @@ class Need:
     kind: str
     reason: str
     firm: bool = True
+    promoted: bool = False
 
 
 @dataclass(frozen=True, slots=True)
@@ -135,11 +137,14 @@ class Dependencies:
             for one, two in itertools.pairwise(sets):
                 dependents, primaries = (list(each.iter("resource_ref")) for each in (one, two))
                 pairs += [(primary.get("id"), each.get("id")) for primary in primaries for each in dependents]
+        roles = {constraint.get("with-rsc"): constraint.get("with-rsc-role", "")}
+        roles |= {member.get("id"): each.get("role", "") for each in sets for member in each.iter("resource_ref")}
         for primary, dependent in pairs:
             if score <= -INFINITY and primary in self.resources and dependent in self.resources:
                 self.apart.append(Apart(str(dependent), str(primary), reason))
             elif score > 0:
-                yield from self._pair(primary, dependent, PLACE, reason, score >= INFINITY)
+                needs = self._pair(primary, dependent, PLACE, reason, score >= INFINITY)
+                yield from (replace(each, promoted=roles.get(primary, "").lower() in _PROMOTED) for each in needs)
 
     def _pair(self, first: str | None, second: str | None, kind: str, reason: str, firm: bool) -> Iterator[Need]:
         if first in self.resources and second in self.resources:

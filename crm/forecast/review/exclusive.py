@@ -16,7 +16,8 @@ from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.forecast.review.advice import Advice, some
 from crm.forecast.review.dependencies import GROUP, PLACE, Dependencies
-from crm.forecast.review.values import values
+from crm.forecast.review.values import is_stopped, values
+lazy from crm.policy.hosts import Hosts
 
 SHARED: Final = frozenset(
     {
@@ -68,6 +69,7 @@ class Thing:
 
     `advice`: what helps, apart from keeping the resources on one node. `same`: the
     identity of the thing. It is equal for different names of one device, if this machine has the device's links.
+    `is_vital`: it runs twice or loses data if two nodes use it. Otherwise that only disturbs the clients.
     """
 
     kind: str
@@ -75,26 +77,30 @@ class Thing:
     harm: str = field(compare=False)
     advice: str = field(default="", compare=False)
     same: str = ""
-
-    def endangered_by(self, users: int) -> tuple[str, ...]:
-        """Return `Advice.endangers`. An address or a name in two places only disturbs the clients."""
-        return () if self.kind in ("address", "dns-name") else (self.same,) * users
+    is_vital: bool = field(default=True, compare=False)
 
 
 def used_twice(cib: etree._Element) -> Iterator[Advice]:
     """Yield the things that a clone, or two resources, may use on several nodes at once."""
     users: dict[Thing, list[str]] = {}
+    active: dict[Thing, list[str]] = {}
     settings = Reader(cib)
     for primitive, thing in _things(settings):
-        users.setdefault(thing, []).append(str(primitive.get("id")))
+        name = str(primitive.get("id"))
+        users.setdefault(thing, []).append(name)
+        # An address may wait in a stopped resource to take over. A command that starts that one is judged anew.
+        if thing.is_vital and not (thing.kind == "address" and is_stopped(settings, primitive)):
+            active.setdefault(thing, []).append(name)
         clone = next(primitive.iterancestors("clone", "master"), None)
         if clone is not None and _instances_collide(settings, primitive, clone):
+            # The instances of a unique clone of an address share its clients among them.
+            is_shared = thing.kind == "address" and settings.is_unique(clone)
             yield Advice(
                 f"{thing.kind}-everywhere",
-                f"primitive {primitive.get('id')}",
+                f"primitive {name}",
                 f"clone {clone.get('id')} uses {thing.name} on several nodes at once: {thing.harm}; "
                 f"use it without a clone{thing.advice}",
-                endangers=thing.endangered_by(1),
+                endangers=(thing.same,) if thing.is_vital and not is_shared and not _has_one_host(cib, [name]) else (),
             )
     twice = {thing: names for thing, names in users.items() if len(names) > 1}
     together = Dependencies(cib) if twice else None
@@ -103,12 +109,14 @@ def used_twice(cib: etree._Element) -> Iterator[Advice]:
             continue
         if not _always_together(together, names):
             other_way = "delete one of them" if thing.kind in _ONE_OWNER else "put them into one group"
+            rivals = active.get(thing, [])
+            is_safe = len(rivals) < 2 or _always_together(together, rivals) or _has_one_host(cib, rivals)
             yield Advice(
                 f"{thing.kind}-twice",
                 f"primitive {names[1]}",
                 f"{some(names)} use {thing.name} and may run on different nodes: {thing.harm}; give each its own, "
                 f"or {other_way}",
-                endangers=thing.endangered_by(len(names)),
+                endangers=() if is_safe else (thing.same,) * len(rivals),
             )
         elif verb := _ONE_OWNER.get(thing.kind):
             yield Advice(
@@ -117,6 +125,12 @@ def used_twice(cib: etree._Element) -> Iterator[Advice]:
                 f"{some(names)} both {verb} {thing.name}: when one stops, the other has lost it, too; "
                 "delete one of them",
             )
+
+
+def _has_one_host(cib: etree._Element, names: list[str]) -> bool:
+    """Return whether location constraints keep these resources on the same one of several nodes."""
+    nodes, hosts = [node.get("uname", "") for node in cib.iterfind("configuration/nodes/node")], Hosts(cib)
+    return len(nodes) > 1 and len({node for name in names for node in hosts.of(name, nodes)}) < 2
 
 
 def _instances_collide(settings: Reader, primitive: etree._Element, clone: etree._Element) -> bool:
@@ -133,17 +147,18 @@ def _things(settings: Reader) -> Iterator[tuple[etree._Element, Thing]]:
     found = [(primitive, each) for primitive in primitives for each in dict.fromkeys(claims.of(settings, primitive))]
     machines = {each.value for _, each in found if each.kind is Kind.MACHINE}
     for primitive, each in found:
-        if thing := _thing(each, settings.parameters(primitive), machines):
+        is_anycast = claims.row_of(settings, primitive).anycast
+        if thing := _thing(each, settings.parameters(primitive), machines, is_anycast=is_anycast):
             yield primitive, thing
 
 
-def _thing(claim: claims.Claimed, given: dict[str, str], machines: set[str]) -> Thing | None:
+def _thing(claim: claims.Claimed, given: dict[str, str], machines: set[str], *, is_anycast: bool) -> Thing | None:
     """Return a claim as a thing for one node. None if several nodes may have it. `machines`: all that are claimed."""
     match claim.kind:
         case Kind.DEVICE:
             return _file_system(claim.value, given) if given.keys() & {"directory", "fstype"} else _device(claim.value)
         case Kind.ADDRESS:
-            return _address(claim.value, given)
+            return _address(claim.value, given, is_anycast=is_anycast)
         case Kind.MACHINE:
             # Files of one name in two folders are two machines, so the file's name only counts against a plain name.
             name = guessed if (guessed := claims.guest_name(claim.value)) in machines else claim.value
@@ -154,7 +169,8 @@ def _thing(claim: claims.Claimed, given: dict[str, str], machines: set[str]) -> 
         case Kind.ARRAY if claim.value != "auto" and "force_clones" not in given:
             return Thing("array", f"the array {claim.value}", "its data is destroyed", same=_resolved(claim.value))
         case Kind.DNS_NAME:
-            return Thing("dns-name", f"the DNS name {claim.value}", "it changes back and forth", same=claim.value)
+            harm = "it changes back and forth"
+            return Thing("dns-name", f"the DNS name {claim.value}", harm, same=claim.value, is_vital=False)
         case Kind.POOL:
             return Thing("pool", f"the pool {claim.value}", "its data is destroyed", same=claim.value)
     return None
@@ -192,7 +208,7 @@ def _resolved(device: str) -> str:
         return device
 
 
-def _address(address: str, given: dict[str, str]) -> Thing | None:
+def _address(address: str, given: dict[str, str], *, is_anycast: bool) -> Thing | None:
     """Return an address that only one node may have. None for other addresses.
 
     Servers behind a load balancer share an address on their loopback device. `lvs_support` does not count: it
@@ -202,12 +218,21 @@ def _address(address: str, given: dict[str, str]) -> Thing | None:
         return None
     if re.match(r"fe[89ab].:", address) and given.get("nic"):  # Each link has link-local addresses of its own.
         address += f"%{given['nic']}"
-    return Thing("address", f"the address {address}", "two machines answer for it", same=address)
+    if space := given.get("network_namespace"):
+        address += f" in {space}"
+    # No neighbour asks for an address on a dummy device, so only a route leads to it.
+    is_local = is_anycast or given.get("nic", "").startswith("dummy") or address.startswith("127.") or address == "::1"
+    return Thing("address", f"the address {address}", "two machines answer for it", same=address, is_vital=not is_local)
 
 
 def _always_together(found: Dependencies, names: list[str]) -> bool:
     """Return whether groups and mandatory colocations keep these resources on one node."""
-    pairs = [(need.first, need.second) for need in found.needs if need.kind in (GROUP, PLACE) and need.firm]
+    # Two resources beside one clone may be beside different instances. Those that need its promotion are not.
+    spread = {name for name, each in found.resources.items() if each.xpath("ancestor-or-self::clone")}
+    bonds = (need for need in found.needs if need.kind in (GROUP, PLACE) and need.firm)
+    pairs = [
+        (each.first, each.second) for each in bonds if each.kind == GROUP or each.promoted or each.first not in spread
+    ]
     pairs += [
         (name, member)
         for name, each in found.resources.items()

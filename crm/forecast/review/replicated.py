@@ -12,6 +12,7 @@ from lxml import etree
 
 from agents.common import known_agents
 from agents.common.known_agents import Kind
+from crm.admin.commands.risks import RiskCode
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.forecast.review.advice import Advice
@@ -47,19 +48,27 @@ def replicated(cib: etree._Element) -> Iterator[Advice]:
                 "not-notified",
                 f"clone {clone.get('id')}",
                 f"{name} learns from notifications which instance is promoted, and gets none: "
-                f"standbys follow the wrong one",
+                f"standbys follow the wrong one; expected notify=true in the clone",
                 f"crm resource meta {clone.get('id')} set notify true",
+                # The agent is the thing, so that a new name of the resource is no new risk.
+                endangers=(row.type,) if _has_standbys(settings, primitive) else (),
+                risk=RiskCode.REPLICA_BEHIND,
             )
         if clone is not None and promotable and row is known_agents.PGSQL:
             yield from _address_goes_first(cib, primitive, str(clone.get("id")))
     yield from _not_with_promoted(cib)
 
 
+def _has_standbys(settings: Reader, database: etree._Element) -> bool:
+    return settings.meta(database, "clone-max").given != "1"
+
+
 def _address_goes_first(cib: etree._Element, database: etree._Element, clone: str) -> Iterator[Advice]:
-    """Warn if the address through which PostgreSQL's standbys replicate can be removed before the demotion."""
+    """Yield advice if the address through which PostgreSQL's standbys replicate can be removed before the demotion."""
+    settings = Reader(cib)
     wanted = claims.spell_address(values(cib, database, "instance_attributes").get("master_ip", ""))
     for address in cib.iterfind("configuration/resources//primitive") if wanted else ():
-        if claims.first(Reader(cib), address, Kind.ADDRESS) != wanted:
+        if claims.first(settings, address, Kind.ADDRESS) != wanted:
             continue
         names = [str(each.get("id")) for each in (address, *address.iterancestors("group"))]
         constraints = cib.iterfind("configuration/constraints/rsc_order")
@@ -71,12 +80,17 @@ def _address_goes_first(cib: etree._Element, database: etree._Element, clone: st
         if not right:
             repairs.append(f"add: order {top}-stays Optional: {clone}:demote {top}:stop symmetrical=false")
         if repairs:
+            # An address that is not bound to the primary yet does not stop at a switch.
+            bound = _with_promoted(cib, {clone}) & _followed(Dependencies(cib), names[0])
+            is_lossy = settings.parameter(database, "rep_mode").word != "sync" and _has_standbys(settings, database)
             yield Advice(
                 "address-before-demotion",
                 f"primitive {names[0]}",
                 f"the standbys of {clone} replicate through {names[0]} (master_ip), which can stop before the primary "
                 f"is demoted: they miss its last changes, and a planned switch waits for wal_sender_timeout (60 s); "
                 f"{', and '.join(repairs)}",
+                endangers=(wanted,) if is_lossy and (wrong or bound) else (),
+                risk=RiskCode.REPLICA_BEHIND,
             )
 
 

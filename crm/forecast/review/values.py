@@ -15,3 +15,8 @@ def value_of(cib: etree._Element, primitive: etree._Element, attribute: str) -> 
 def values(cib: etree._Element, element: etree._Element, tag: str) -> dict[str, str]:
     """Return the meta-attributes or the parameters of a resource, with those that it inherits."""
     return Reader(cib).metas(element) if tag == META else Reader(cib).parameters(element)
+
+
+def is_stopped(settings: Reader, resource: etree._Element) -> bool:
+    """Return whether a person has stopped a resource."""
+    return settings.meta(resource, "target-role").word == "stopped"

@@ -240,6 +240,7 @@ def without_fencing(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
 
 MOUNT = "ocf:heartbeat:Filesystem params device=/dev/sdb fstype=ext4"
 DISK = f"primitive disk {MOUNT} directory=/a"
+VIP = "ocf:vigil:IPaddr params ip=192.0.2.77"
 MYSQL = "primitive db ocf:heartbeat:mysql"
 CONTAINER = "protect --container wiki --image wiki --volume /srv/wiki:/data"
 COPIES = "clone db data meta promotable=true notify=true"
@@ -264,6 +265,9 @@ TWICE = (
     edit(DISK, "clone all disk"),
     edit(DISK, f"primitive again {MOUNT} directory=/b"),
     edit("primitive vm ocf:heartbeat:VirtualDomain params config=/vm.xml", "clone all vm"),
+    edit(DISK, "primitive again ocf:heartbeat:Filesystem params device=/dev/sdc fstype=ext4 directory=/a/"),
+    edit(f"primitive one {VIP}", f"primitive again {VIP}"),
+    edit(f"primitive one {VIP}", "clone all one"),
     edit("", "primitive again systemd:shop"),
     edit(MYSQL, "primitive again ocf:heartbeat:mysql"),
     edit(MYSQL, "clone all db"),
@@ -296,7 +300,11 @@ VERDICTS = {
     Code.UNEXPECTED_COPY: (Remains("unexpected-copy"),),
     Code.TICKET_RISK: (Remains("ticket-risk"),),
     Code.FENCING_DISABLED: (Refuses("fencing-disabled", f"{CONTAINER} --folder /srv/wiki", without_fencing),),
-    Code.REPLICA_BEHIND: (RefusesToMove(Kind.DATA), BEHIND),
+    Code.REPLICA_BEHIND: (
+        RefusesToMove(Kind.DATA),
+        BEHIND,
+        Refuses("replica-behind", "configure clone dbs db meta promotable=true", configured(MYSQL)),
+    ),
     Code.REPLICA_UNKNOWN: (
         Refuses("replica-unknown", "resource move db n2", with_unmeasured_standby),
         Refuses("replica-unknown", "node standby n1", with_bundle),
