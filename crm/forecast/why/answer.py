@@ -29,7 +29,7 @@ from crm.forecast.why.proposals import Way, assumptions, by_hand, changed, runs_
 from crm.forecast.why.repairs import broken, repairs
 from crm.health import absence
 from crm.health.remedy import Layout, Step
-from crm.health.status import folders, last_node, spare, unfit, waiting
+from crm.health.status import folders, held_back, last_node, spare, unfit, waiting
 from crm.health.status.copies import bans, without_primary
 from crm.health.status.model import BETWEEN, MAKE_SURE, REPAIR_FENCING
 from crm.health.status.steps import decide_again
@@ -222,6 +222,9 @@ def _local(moment: int) -> str:
 def _about_data(found: _Explained) -> Iterator[str]:
     """Yield where the newest data of the resource are, or of what it depends on, if not every copy has them."""
     numbers = related(found.state.cib)
+    for wait in held_back.read(found.state):
+        if numbers.get(wait.subject) == numbers.get(found.rsc.outermost.id):
+            yield from (Step(wait.cause), *wait.remedy.splitlines())
     for data in copies.read(found.state):
         if numbers.get(data.clone.id) != numbers.get(found.rsc.outermost.id):
             continue

@@ -32,6 +32,7 @@ _PREVENT_A_START: Final = frozenset(
         Unmet.NAME_STUCK,
     )
 )
+_FOLLOW: Final = "to let it follow"
 _HELD: Final = ". So no other node takes it over"
 _OUT_OF_CONTAINER: Final = (
     "copy the data out with podman cp or docker cp, and mount them there as a folder or a volume with a name"
@@ -175,21 +176,27 @@ class Results:
                 yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, remedy, path=path)
                 continue
             # After a move, only a person knows whose files count. An application must not decide that, either.
-            is_clear = len(nodes) == 1 and self._runs(name, nodes[0]) and path not in results[writers[0]].chosen
-            source = ("--source", nodes[0]) if is_clear else ()
+            if len(nodes) > 1 or any(self._runs(name, each.node) for each in checks if each.node not in nodes):
+                remedy, source = f"{_FOLLOW}, name the node whose files count", "NODE"
+            else:
+                remedy, source = _FOLLOW, "" if path in results[writers[0]].chosen else nodes[0]
             has_drbd = all(each.has_drbd for each in results.values())
             command = self._following(self._instances[name][0].outermost.id, path, source, has_drbd=has_drbd)
             if folder := results[writers[0]].project_folder:  # Only this command knows the volumes of a project.
-                command = command_line(("crm", "protect", "--compose", folder))
-            yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, "to let it follow", command, path)
+                remedy, command = _FOLLOW, command_line(("crm", "protect", "--compose", folder))
+            yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, remedy, command, path)
 
-    def _following(self, service: str, path: str, source: Sequence[str], *, has_drbd: bool) -> str:
-        """Return the command that lets a place follow. The proposal adds it to a volume, or makes one if it can."""
+    def _following(self, service: str, path: str, source: str, *, has_drbd: bool) -> str:
+        """Return the command that lets a place follow. The proposal adds it to a volume, or makes one if it can.
+
+        The command is refused without a source if another node has files there. No check looks for those.
+        """
         cib = self._state.cib
         tops = (service_parts.tops(cib)[name] for name in service_parts.outside(cib, [service]))
         agents = [claims.row_of(Reader(cib), each) for top in tops for each in top.iter("primitive")]
-        by_proposal = VOLUME in agents or (has_drbd and FOLDERS not in agents)
-        return command_line(("crm", "protect", service, *([] if by_proposal else ["--folder", path, *source])))
+        by_proposal = FOLDERS not in agents and (has_drbd or VOLUME in agents)
+        place = () if by_proposal else ("--data" if VOLUME in agents else "--folder", path)
+        return command_line(("crm", "protect", service, *place, *(("--source", source) if source else ())))
 
     def is_moved_by_provider(self, name: str) -> bool:
         return any(each.type == CLOUD_ADDRESS.type for each in self._instances.get(name, ()))

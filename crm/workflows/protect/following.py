@@ -21,6 +21,7 @@ from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered
+from agents.runner.systemd.units import unit_name
 from agents.storage.drbd.facts import Order
 from agents.storage.mirror.scope import is_within
 from crm.admin.commands.risks import Risk, RiskCode
@@ -65,6 +66,7 @@ def plan(
     before = leaving.stored(cib, own)
     left = _left(cib, own, wish, data, leave, before)
     line = partial(_line, wish, data, leave)
+    shared = tuple(_shared_address(wish, own))
     wish = _with_own_units(wish, own)
     try:
         proposal = propose(target, cib, wish, data.folders, (*left, *wish.folders.removed))
@@ -81,15 +83,31 @@ def plan(
     work = leaving.added_to(work, configuration, before, left)
     whole = f"{work.line} {command_line(replace(leave, removed=()).words)}".rstrip()
     risks = (*(_with_options(each, wish) for each in work.risks), *_unseen(work.name, proposal, line()))
-    work = replace(work, line=whole, risks=risks, questions=(*work.questions, *_ways_out(work, proposal, line)))
+    questions = (*work.questions, *shared, *_ways_out(work, proposal, line))
+    work = replace(work, line=whole, risks=risks, questions=questions)
     return _reporting(replace(work, facts=tuple(_facts(work, proposal, left))), proposal.left)
 
 
 def _with_own_units(wish: ProtectRequest, own: Sequence[Service]) -> ProtectRequest:
-    """Return a wish for the units of a service, if the command has nothing but the name of that service."""
+    """Return a wish for the units of a service, if the command has only the name of that service, and a source."""
     named = (each for each in own if each.units and wish.units[0] not in each.units)
-    is_bare = wish == ProtectRequest(wish.units[:1])
-    return next((ProtectRequest(tuple(each.units)) for each in named if is_bare), wish)
+    is_bare = wish == ProtectRequest(wish.units[:1], folders=FolderRequest(source=wish.folders.source))
+    return next((replace(wish, units=tuple(each.units)) for each in named if is_bare), wish)
+
+
+def _shared_address(wish: ProtectRequest, own: Sequence[Service]) -> Iterator[str]:
+    """Ask before the address of a service is replaced by a command that names only its companions."""
+    for service in (each for each in own if wish.ip and each.addresses and wish.ip not in each.addresses):
+        first = next((unit for unit in service.units if unit.endswith(".service")), None)
+        names = {unit_name(service.name), first}
+        if first is None or wish.name == service.name or names & {*wish.units}:
+            continue
+        if unit := next((each for each in wish.units if each in service.units), ""):
+            yield (
+                f"{unit} belongs to {service.name}, which would lose its address "
+                f"{listed(list(service.addresses))}. For a service of its own, first:  "
+                f"{command_line(('crm', 'unprotect', unit))}\n"
+            )
 
 
 def _facts(work: Work, proposal: Proposal, left: Sequence[str]) -> Iterator[str]:

@@ -26,6 +26,7 @@ from crm.cib.records import acceptances, left_out, local_data
 from crm.cib.records.local_data import LocalData
 from crm.daemon.observers.local_data import LocalDataRecords
 from crm.forecast.review.command import review
+from crm.forecast.why.answer import answer
 from crm.health.checks.check_schedule import CheckSchedule
 from crm.health.checks.required_checks import checks_of
 from crm.health.status.read import read
@@ -250,3 +251,11 @@ def test_only_a_certainly_harmless_place_follows_unasked(monkeypatch, path, prop
     (service,) = later_places.services(cib := cluster())
     found = later_places.judge(None, state_in(cib), service, "n1", [path]).get(path, "")
     assert reason in found and bool(reason) == bool(found)
+
+
+@pytest.mark.parametrize("asked", ["shop", "app", "ip"])
+def test_why_offers_the_way_back_and_then_the_end_of_the_wait(asked):
+    settled(cib := stored(cluster()), Standby(("n1",)))
+    (wait,) = findings(cib)
+    said = "\n".join(answer(cib, NOW, asked).lines())
+    assert said.index("crm node online n1") < said.index(f"crm cluster accept {wait.id}")

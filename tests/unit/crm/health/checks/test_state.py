@@ -212,7 +212,7 @@ def test_state_is_the_same_finding_after_a_move_and_has_its_command():
         return next(each for each in found if each.code == "state-left-behind")
 
     here, there = finding(n1=result("/my data"), n2=result()), finding(n1=result(), n2=result("/my data"))
-    assert here.id == there.id and "--source" not in there.remedy
+    assert here.id == there.id and "--source NODE" in there.remedy
     assert "crm protect shop --folder '/my data' --source n1" in here.remedy and f"accept {here.id}" in here.remedy
     assert list(problems(SHOP + "location only shop -inf: n2", n1=result("/my data"))) == ["no-spare-node"]
 

@@ -73,6 +73,25 @@ def test_companions_and_their_timers_join_the_service():
     assert "here.timer stays on n2" in told
 
 
+@pytest.mark.parametrize(("units", "asks"), [(["worker"], True), (["shop"], False), (["shop", "worker"], False)])
+def test_an_address_for_a_companion_replaces_that_of_its_service_only_after_a_question(units, asks):
+    nodes = Discovering(shop=["worker.service"])
+    nodes.propose()
+    work = following.plan(nodes, Configuration(nodes.edit.root), ProtectRequest.of(units, "192.0.2.222"))
+    asked = f"lose its address {IP}. For a service of its own, first:  crm unprotect worker.service"
+    assert any(asked in each for each in work.questions) is asks
+
+
+@pytest.mark.parametrize("name", ["", "store"])
+def test_the_remedy_for_a_later_place_works_with_files_on_both_nodes(name):
+    nodes = Discovering()
+    nodes.propose(name=name)
+    nodes.places = {"n1": [STATE], "n2": [STATE]}
+    nodes.files["n1"] = {"/srv/shop/b": "2"}
+    wish = replace(ProtectRequest.of([name or "shop"]), folders=FolderRequest(source="n2"))
+    assert "--folder /srv/shop --source n2" in following.plan(nodes, Configuration(nodes.edit.root), wish).line
+
+
 def test_a_companion_that_was_given_back_joins_again_only_by_its_name():
     nodes = Discovering(shop=["worker.service"])
     nodes.propose()
