@@ -105,7 +105,7 @@ class LocalExecutor:
         self._inputs = InputWatch(runner.paths.rsctmp, self.monitor_now)
         self._prepared = partial(prepare_operation.run, runner, certify=host.certify, secrets=host.secrets)
         meters = partial(self.core.last_parameters, demotions.METER)
-        self.guards: list[Guard] = [demotions.Demotions(meters, self._prepared)]
+        self.guards: list[Guard] = [demotions.Demotions(meters, self._prepared, run_dir)]
         callbacks = self._holds, self.monitor_now, self._tell, self._on_start
         self._upkeep = Upkeep(runner, self._prepared, *callbacks) if runner.supervises else None
         self._running = Tasks(host.broken)

@@ -150,13 +150,17 @@ class TestRedis:
         assert pair.roles() == (new, old)
         assert int(pair.sh(new, f"{CLI} get count")) >= acknowledged > 0
 
-    def test_an_edit_beside_a_link_that_has_just_stalled_loses_no_write(self, pair: Pair) -> None:
+    @pytest.mark.parametrize("crashes", [False, True], ids=["calm", "the crm dies"])
+    def test_an_edit_beside_a_link_that_has_just_stalled_loses_no_write(self, pair: Pair, crashes: bool) -> None:
         old, new = pair.roles()
         pair.sh(old, f"crm resource switchover dbs; {CLI} -h {new} del orders")
         old, new = new, old
         pair.stall(new)
         pair.sh(old, f"{CLI} -r -1 -i 0.01 incr orders > /run/acknowledged 2>&1 &")
         pair.sh(old, f"crm --force configure location there dbs role=Promoted inf: {new}")
+        if crashes:
+            pair.lab.wait(lambda: not pair.is_primary(old), "the primary is not demoted")
+            pair.lab.kill(old, "crm")
         pair.lab.wait(lambda: "needs=" in pair.sh(old, "cibadmin -Q -o crm_config"), "the standby is not barred")
         assert pair.roles() == (old, new)
         acknowledged = int(pair.sh(old, "grep -x '[0-9]*[0-9]' /run/acknowledged | tail -n 1"))
