@@ -156,13 +156,14 @@ class TestRedis:
         pair.sh(old, f"crm resource switchover dbs; {CLI} -h {new} del orders")
         old, new = new, old
         pair.stall(new)
-        pair.sh(old, f"{CLI} -r -1 -i 0.01 incr orders > /run/acknowledged 2>&1 &")
+        pair.sh(old, f"{CLI} -r -1 -i 0.01 incr orders > /run/acknowledged 2>&1 & echo $! > /run/writer")
         pair.sh(old, f"crm --force configure location there dbs role=Promoted inf: {new}")
         if crashes:
             pair.lab.wait(lambda: not pair.is_primary(old), "the primary is not demoted")
             pair.lab.kill(old, "crm")
         pair.lab.wait(lambda: "needs=" in pair.sh(old, "cibadmin -Q -o crm_config"), "the standby is not barred")
         assert pair.roles() == (old, new)
+        pair.sh(old, "kill $(cat /run/writer) || true")
         acknowledged = int(pair.sh(old, "grep -x '[0-9]*[0-9]' /run/acknowledged | tail -n 1"))
         assert int(pair.sh(old, f"{CLI} get orders")) >= acknowledged > 0
 
