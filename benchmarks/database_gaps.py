@@ -244,7 +244,7 @@ def one(system: Vigil | Patroni, event: str, gaps: Gaps, steps: bool) -> None:
 def prepare_pgbench(system: Vigil | Patroni) -> str:
     """Create the tables, and return the primary."""
     primary = system.settle()
-    # Only Debian's configuration would encrypt the replication.
+    # The others replicate in clear text. The checkout's agent keeps its TLS, so a comparison shows the price of that.
     plain = ("ALTER SYSTEM SET ssl = off", "SELECT pg_reload_conf(), pg_sleep(1)")
     again = "SELECT pg_terminate_backend(pid), pg_sleep(5) FROM pg_stat_replication"
     sh(system.lab, primary, f"{AS_OWNER} psql " + " ".join(f"-c '{each}'" for each in (*plain, again)))
@@ -315,6 +315,10 @@ def main() -> int:
                 print(f"takeover from Patroni: no new copy, and a gap of {peer.hand_over():.1f} s")
     print(f"no write is lost; load {os.getloadavg()[0]:.1f}")
     missed = bool(options.release) and earlier.compare(gaps[systems[0]], gaps[systems[-1]], options.release)
+    if options.release:
+        share, least = rates[0] / rates[-1], 2 - earlier.MAX_RATIO
+        missed |= share < least
+        print(f"pgbench: {share:.2f} of the transactions of {options.release} (limit {least:.1f})")
     if not peer:
         return int(missed)
     limits = LIMITS_UNDER_LOAD if options.load else LIMITS

@@ -67,6 +67,7 @@ def test_a_site_of_the_last_release_upgrades_with_an_open_alert_and_set_aside_fi
         sh(lab, home, "crm --wait resource stop absent; crm configure delete absent")
         sh(lab, home, "crm files restore shop --aside; crm resource renew-defaults")
         assert sh(lab, site.holder("shop"), "cat /srv/shop/note").strip() == "by hand"
+        sh(lab, home, "crm --force cluster secure --listen '*'")  # The trials have a client at each node.
         lab.wait(lambda: not judge.open_incidents(site.messages[:]), "the alert is not resolved", 300)
         trial("switchover:1")  # Its judge looks for all rows and files since the set-up.
         trial("crash:0 served")
