@@ -10,9 +10,9 @@ from data_faults.services import SERVICES, sh
 from data_faults.site import built
 from data_faults.trial import Recovery
 from test_data_faults import survives
-from test_earlier_version import start_earlier, stop, unpack
+from test_earlier_version import ROOT, start_earlier, stop, unpack
 
-from crm.shell.lab.layout import POWER_SUBNET
+from crm.shell.lab.layout import POWER_SUBNET, Timers
 
 RELEASE = "ac50b573"
 pytestmark = [
@@ -62,11 +62,16 @@ def test_a_database_of_the_last_release_becomes_private_with_one_interruption(na
         stop(lab)
         running.update({node: start_earlier(lab, node) for node in lab.lab.nodes})
         lab.wait_formed()
+        # A daemon gives its steps no PYTHONPATH, and those write the servers' files.
+        for node in lab.lab.nodes:
+            sh(lab, node, f"mount --bind {code}/agents {ROOT}/agents")
         with pytest.MonkeyPatch.context() as patched:
             patched.setenv("PYTHONPATH", str(code))
             service.set_up(lab)
+        for node in lab.lab.nodes:
+            sh(lab, node, f"umount --lazy {ROOT}/agents")
 
-    with built(service._replace(set_up=set_up), forgets=False) as site:
+    with built(service._replace(set_up=set_up), timers=Timers(1000, 3000, 6000, 20_000), forgets=False) as site:
         lab = site.lab
 
         def leave(node):

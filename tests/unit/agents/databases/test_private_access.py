@@ -1,6 +1,7 @@
 """Where a database listens, and which certificates it has."""
 
 import json
+import socket
 import ssl
 import subprocess
 
@@ -11,6 +12,7 @@ from agents.databases import certificates, listening
 from agents.databases.certificates import Certificate
 from agents.databases.mariadb import tls
 from agents.sdk import AgentFailure, Misconfigured
+from agents.services.units import sockets
 from crm.config import credentials
 from crm.config.certificates import END, Role, server_name
 
@@ -145,3 +147,11 @@ def test_a_standby_of_mariadb_connects_to_a_name_of_its_primary_alone(names, own
 )
 def test_a_server_needs_a_restart_for_other_addresses(bound, wanted, reasons):
     assert listening.pending(bound, wanted, "bind") == reasons
+
+
+@pytest.mark.needs("ss")
+def test_the_clients_of_a_port_are_found_with_the_address_that_they_use():
+    with socket.create_server(("127.0.0.2", 0)) as server:
+        port = server.getsockname()[1]
+        with socket.create_connection(("127.0.0.2", port), source_address=("127.0.0.3", 0)):
+            assert sockets.connections([str(port)]) == {("127.0.0.2", "127.0.0.3")}
