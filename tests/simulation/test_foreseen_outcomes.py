@@ -52,6 +52,17 @@ def test_a_clone_stops_when_what_it_needs_stays_on_a_node_that_leaves(hands_off:
     running_after([hands_off, nodes.Leave(("n2",))], replace(configuration, clones=["c0i"], tops=["p0", "c0"]))
 
 
+@pytest.mark.parametrize(
+    ("hands_off", "running"),
+    [([nodes.Maintain(("n2",))], {"p0"}), ([resources.unmanage("p0")], {"p0"}), ([], set())],
+    ids=["node", "service", "managed"],
+)
+def test_a_node_that_has_left_is_not_fenced_with_the_rest(hands_off: list[Command[object]], running: set[str]) -> None:
+    """Seed 9300020: the plan lost quorum while the node was still a member, and so cut its power, too."""
+    commands = [*hands_off, nodes.Fence("n3", "off"), nodes.Leave(("n2",))]
+    assert running_after(commands, with_p0_on_n2({"no-quorum-policy": "fence"})) == running
+
+
 ENDS_OF_A_GUEST = {
     "it moves": [resources.Move("vm-r1")],
     "it stops": [resources.stop("vm-r1")],

@@ -2,6 +2,8 @@
 
 Theory of operation. The nodes take their votes along. If the others then lack quorum, they follow `no-quorum-policy`,
 unless their watchdogs reset them. Nobody waits for services to start elsewhere, so the plan loses quorum at once.
+But a node that shuts down has left before the others can fence themselves. It keeps its power, and its unmanaged
+services.
 """
 
 from collections.abc import Collection
@@ -30,13 +32,18 @@ def assume(command: Command[object], cluster: Target, after: _Element) -> tuple[
     off = going if power else []
     if resets:
         off = [*off, *(node.name for node in members if node.online and node.name not in going)]
-    if lost:
+    fences_later = lost and not power and state.options.no_quorum_policy == "fence"
+    if fences_later:
+        inject.quorum(after, "false")
+    elif lost:
         forecast.lose_quorum(after)
         for name in off if power else ():
             inject.node_fail(after, name)
     for name in going if state.options.shutdown_lock and not power else ():  # Unlike a standby, it moves nothing.
         attributes.put(DocumentTarget(after, check=False), attributes.transient(name, "shutdown"), str(state.now))
     later: list[Stage] = [partial(_switch_off, off)] if off else []
+    if fences_later:
+        return costs, [*later, partial(_leave_without_quorum, going)]
     # Only with fencing does the policy engine read the history of an absent node.
     keeping = [node.name for node in members if node.name in going and unmanaged.left_alone_on(node)]
     if keeping and not power and state.options.fencing_enabled:
@@ -49,6 +56,11 @@ def _leave_running(nodes: Collection[str], copy: DocumentTarget) -> None:
     for node in state_in(copy.load()).nodes:
         if node.name in nodes and not any(rsc.managed for rsc in node.running):
             inject.node_down(copy.load(), node.name, keeps_running=True)
+
+
+def _leave_without_quorum(nodes: Collection[str], copy: DocumentTarget) -> None:
+    _leave_running(nodes, copy)
+    forecast.lose_quorum(copy.load())
 
 
 def _switch_off(off: Collection[str], copy: DocumentTarget) -> None:

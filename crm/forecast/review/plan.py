@@ -197,7 +197,7 @@ def depends_on(transitions: list[Transition]) -> tuple[str, ...]:
     cut = power_cuts.nodes(transitions)
     voting = any(node.name in cut and node.online and not node.is_remote for node in transitions[0].state.nodes)
     votes = [VOTES] if voting and transitions[-1].state.quorate else []
-    votes += [LAST_MOMENT] if transitions[0].state.cib.get(LOST_QUORUM) else []
+    votes += [LAST_MOMENT] if any(each.state.cib.get(LOST_QUORUM) for each in transitions) else []
     changes = [each for one in transitions for each in one.summary.changes if not each.blocked]
     connects = any(each.resource.is_connection and each.change != "Migrate" for each in changes)
     placed = any(each.destination is not None and not each.resource.is_connection for each in changes)
