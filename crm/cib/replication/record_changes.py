@@ -28,6 +28,11 @@ def only_records(before: str, after: str, *, adjacent: bool) -> bool:
     return bool(after) and before.split()[:1] == after.split()[:1] and (before != after or not adjacent)
 
 
+def differ_only_in_records(one: bytes, other: bytes) -> bool:
+    """Compare two stored configurations."""
+    return only_records(content_digest(one), content_digest(other), adjacent=False)
+
+
 def as_state(operation: Operation) -> Operation:
     """Return the operation in a form that keeps time and author of the last change, if it only stores a record.
 

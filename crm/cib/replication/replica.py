@@ -48,6 +48,7 @@ from crm.cib.replication import wire
 from crm.cib.replication.lineage import Lineage, Standing
 from crm.cib.replication.own_requests import MAX_PENDING, PROVISIONAL, TOO_FEW, OwnRequests
 from crm.cib.replication.prepared import Copy, Outcome, read_copy, write_copy
+from crm.cib.replication.record_changes import differ_only_in_records
 from crm.cib.replication.replica_effects import (
     Changed,
     Effect,
@@ -526,6 +527,8 @@ class CibReplica:
             return ""
         if lineage is None and not self._lineage.provisional and mine < theirs:
             return ""
+        if differ_only_in_records(durable_bytes(self._document), durable_bytes(new)):
+            return ""  # Agents have written them, and no person could put them back (`crm.cib.ownership`).
         how = "accepted without quorum" if self._lineage.provisional else "made on this side"
         return f"version {mine} holds changes {how} that are not in version {theirs}, which the cluster has taken"
 

@@ -466,6 +466,22 @@ def test_a_change_that_the_others_have_made_again_in_a_later_view_is_not_lost(th
     assert one.digest() == two.digest()
 
 
+@pytest.mark.parametrize("has_edit", [False, True])
+def test_the_record_of_a_keeper_that_was_cut_off_is_no_configuration_to_keep(has_edit: bool) -> None:
+    def record(primary: str) -> Operation:
+        pair = f'<nvpair id="db_replication-db-copies" name="db-copies" value="primary={primary}"/>'
+        text = f'<cluster_property_set id="db_replication">{pair}</cluster_property_set>'
+        return Operation(Kind.MODIFY, xml=text, scope="crm_config", allow_create=True)
+
+    one, two = _replica(1, 1, quorate=False), _replica(2, 2)
+    one.on_delivered(1, 1, _payload(one.request(1, record("n1"))))
+    two.on_delivered(1, 2, _payload(two.request(1, record("n2"))))
+    if has_edit:
+        one.on_delivered(2, 1, _payload(one.request(2, _create("mine"))))
+    assert one.digest() != two.digest()
+    assert bool(_only(one.adopt(two.copy()), KeepAside)) is has_edit
+
+
 def test_an_older_or_equal_copy_is_not_kept_aside() -> None:
     one = _replica(1, 1)
     same = xml.parse(xml.to_bytes(one.document))
