@@ -225,8 +225,10 @@ def condition(me: str, known: Knowledge, notes: Notes, copy: Copy, *, chosen: bo
         return Condition.BEHIND if copy.streaming else Condition.DISCONNECTED
     if copy.position is None:
         return Condition.RECOVERING
-    if copy.forgetful:
-        return Condition.BEHIND if known.source else Condition.UNCONFIRMED
+    if copy.forgetful and known.source:
+        return Condition.BEHIND
+    if copy.forgetful:  # A person may choose it, and has to know whether it is certain to lack rows.
+        return Condition.OLD if copy.received < known.floor.lsn else Condition.UNCONFIRMED
     shared = copy.received
     if copy.position.timeline > known.floor.timeline and copy.began is not None:
         shared = copy.began  # A recovery to an earlier point in time begins a higher timeline, too.

@@ -135,7 +135,7 @@ MEANINGS: Final = {
     Condition.RECOVERING: "has not yet replayed its log, or waits for the comparison with another copy",
     Condition.OLD: "lacks rows that the database is known to have had",
     Condition.UNINFORMED: "cannot know whether an absent node has gone on without it",
-    Condition.UNCONFIRMED: "may lack committed rows that only absent copies have",
+    Condition.UNCONFIRMED: "cannot prove that it has every committed row",
     Condition.UNUSABLE: "has no usable copy, and waits for the primary",
     Condition.REWINDING: "rewinds its data to follow the new primary",
     Condition.COPYING: "copies the database from the primary",

@@ -142,12 +142,29 @@ def without_primary(state: ClusterState, name: str, running: Collection[Node]) -
             needed += f"{node.name} {MEANINGS[condition]}. "
         if condition is Condition.STRANGER:
             needed += f"crm database restore {name} {node.name} would go on with them. "
+    if not (absent or doubt) and (choice := _choice(name, record, running)):
+        return needed + choice
     if doubt:
         needed = f"{doubt}According to its old record, {needed}To choose a copy: crm database restore {name} NODE. "
     return (
         needed
         + (f"Let {name} run on {absent} again. " if absent else "")
         + "If these data are gone for good, see crm help database restore."
+    )
+
+
+def _choice(name: str, record: ReplicationRecord, running: Collection[Node]) -> str:
+    """Return the advice if the last primary has lost rows, and no standby can prove that it has them all."""
+    conditions = {node.name: _condition(name, node) for node in running}
+    newer = [node for node in record.standbys if conditions[node] is Condition.UNCONFIRMED]
+    if not newer or conditions[record.primary] not in (Condition.OLD, Condition.UNUSABLE):
+        return ""
+    warning = f"Do not choose {record.primary}, because that would lose rows."
+    if len(newer) == 1:
+        return f"{warning} {newer[0]} is the copy to choose: crm database restore {name} {newer[0]}"
+    return (
+        f"{warning} crm database status {name} shows whether {' or '.join(newer)} has more. "
+        f"To choose that copy: crm database restore {name} NODE"
     )
 
 

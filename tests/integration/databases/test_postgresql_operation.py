@@ -358,7 +358,7 @@ def test_commits_wait_for_any_one_standby_and_the_other_fetches_them_at_its_prom
         os.kill(sender, signal.SIGKILL)
         n1.crash()
         n3.crash()
-        assert "only absent copies have" in n2.ask("promote")
+        assert "cannot prove that it has every committed row" in n2.ask("promote")
         assert not group.has_all(n2)
         n3.start()
         n2.promote()

@@ -177,6 +177,12 @@ def test_a_majority_goes_on_after_all_were_off_but_one_of_a_pair_does_not() -> N
         assert rules.condition("n2", rules.know("n2", PAIR, notes, reports, size), notes, at(3, 600)) is expected
 
 
+def test_a_forgetful_copy_below_the_floor_is_old_and_not_only_unconfirmed() -> None:
+    known = SERVED._replace(record=PAIR, source=None, floor=Position(3, 600))
+    found = [rules.condition("n2", known, OURS, at(3, lsn)._replace(forgetful=True)) for lsn in (599, 600)]
+    assert found == [Condition.OLD, Condition.UNCONFIRMED]
+
+
 def test_a_copy_is_old_unless_its_history_has_the_floor() -> None:
     known = SERVED._replace(record=PAIR, source=None, floor=Position(3, 600))
     for copy in (at(3, 599), at(2, 700), at(4, 700, began=599)):

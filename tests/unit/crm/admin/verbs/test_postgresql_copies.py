@@ -13,6 +13,7 @@ from crm.admin.commands.resources import Move
 from crm.admin.verbs.resources import state_in
 from crm.cib import ownership
 from crm.forecast.rehearsal import inputs, run
+from crm.health.alerts.selection import picture_of
 from crm.policy import inject
 from crm.policy.replicas import keepers
 from crm.policy.replicas.records import POSTGRESQL
@@ -66,6 +67,17 @@ def test_why_names_the_way_out_after_a_promotion_by_hand() -> None:
     paper = database(PAIR, "stranger")
     inject.node_down(paper.cib, "n1")
     assert "its data may differ. crm database restore data n2" in " ".join(paper.why("ip").split())
+
+
+@pytest.mark.parametrize(("standby", "is_advised"), [("unconfirmed", True), ("old", False)])
+def test_the_alert_names_the_copy_to_choose_when_the_primary_was_set_back(standby: str, is_advised: bool) -> None:
+    paper = Paper(POSTGRESQL, f'property data_replication: data-copies="{PAIR.text()}"', ("-INFINITY", "-INFINITY"))
+    paper.delay("n1", "old")
+    paper.delay("n2", standby)
+    assert paper.roles() == "n1 n2"
+    [reason] = (each.reason for each in picture_of(paper.cib, None, 1).services if each.id == "datas")
+    advice = "Do not choose n1, because that would lose rows. n2 is the copy to choose: crm database restore data n2"
+    assert (advice in reason, "absent" in reason) == (is_advised, False)
 
 
 def test_a_rehearsal_blames_the_copy() -> None:

@@ -143,7 +143,7 @@ def test_a_failover_to_a_copy_that_was_behind_resolves_nothing():
 def test_a_database_without_a_primary_names_the_copy_that_it_needs():
     cib = without("n1", database(**{"replication-db": "unconfirmed", "master-db": "-INFINITY", "db-kept": "/a"}))
     worst = faults(cib)[0]
-    assert "only absent copies have" in worst.cause and "delete" not in worst.remedy
+    assert "n2 cannot prove that it has every committed row" in worst.cause and "delete" not in worst.remedy
 
 
 def test_a_failure_is_repaired_only_where_the_resource_runs_again():
