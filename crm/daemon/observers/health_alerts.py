@@ -3,7 +3,8 @@
 Theory of operation. Only the DC speaks. It gets a picture of the health from its policy worker, shortly after each
 event, and `crm.health.alerts.incident_reporter` turns that into incidents. The DC exchanges the incidents with all
 members before it judges in a new view, and before and after each delivery. Each member saves them. So a new DC neither
-repeats nor loses a message, unless the old one has died between a delivery and the exchange.
+repeats nor loses a message, unless the old one has died between a delivery and the exchange. The outages that have no
+message yet are saved and exchanged, too.
 
 If the DC cannot deliver a message, the other members try. If none can, the message waits for the next attempt.
 Without a recipient for such messages, nothing here runs.
@@ -12,7 +13,7 @@ Without a recipient for such messages, nothing here runs.
 import asyncio
 import json
 import logging
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Any, Final
 
@@ -29,9 +30,9 @@ from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.alerting import Alerting
 from crm.daemon.observers.eventlog import EventLog
-from crm.health.alerts import incidents
+from crm.health.alerts import incidents, untold_downtimes
 from crm.health.alerts.configuration import Call, Kind
-from crm.health.alerts.downtimes import Downtimes
+from crm.health.alerts.downtimes import KEPT_MS, Downtime, Downtimes
 from crm.health.alerts.health_snapshot import HealthSnapshot
 from crm.health.alerts.incident_reporter import IncidentReporter
 from crm.health.alerts.incidents import Incidents, Message
@@ -83,11 +84,19 @@ class HealthAlerts:
         with suppress(OSError):
             self._incidents.merge(incidents.decode(self._path.read_text(encoding="ascii", errors="replace")))
         self._saved = self._incidents.encode()
+        self._gaps_path = node.settings.state_dir / "untold-outages.json"
+        self._saved_gaps: dict[str, Downtime] = {}
+        with suppress(OSError):
+            self._saved_gaps = untold_downtimes.decode(self._gaps_path.read_text(encoding="ascii", errors="replace"))
+        self._narrator.recall(self._saved_gaps, clock.epoch_ms())
+        self._gaps_saver: asyncio.Task[None] | None = None
+        self._gaps_changed = asyncio.Event()
         node.peers.handler(_EXCHANGE, self._on_exchange)
         node.peers.handler(_DELIVER, self._on_deliver)
 
     def on_sighting(self, part: str, sighting: Sighting) -> None:
         self._gaps.see(part, sighting, clock.epoch_ms())
+        self._note_gaps()
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         match record["event"]:
@@ -233,20 +242,56 @@ class HealthAlerts:
         """Merge the incidents of all members. Return the recipients to which one of them is delivering just now."""
         view, text = self._node.controller.view, self._incidents.encode()
         async with asyncio.timeout(PEER_LIMIT_S):
-            answers = await asyncio.gather(
-                *(self._node.peers.call(each, _EXCHANGE, {"text": text}) for each in self._others())
-            )
-        for answer in answers:
-            self._narrator.take(incidents.decode(answer["text"]))
+            params = {"text": text, "untold": self._untold_text()}
+            answers = await asyncio.gather(*(self._node.peers.call(each, _EXCHANGE, params) for each in self._others()))
+        self._take(answers)
         self._shared = view, text
         self._tasks.start(self._save())
         return {name for answer in answers for name in answer["sending"]}
 
     async def _on_exchange(self, params: dict[str, Any]) -> dict[str, Any]:
-        self._narrator.take(incidents.decode(params["text"]))
+        self._take([params])
         self._tasks.start(self._save())
         text = self._incidents.encode()
-        return {"text": "" if text == params["text"] else text, "sending": sorted(self._sending)}
+        news = "" if text == params["text"] else text
+        return {"text": news, "untold": self._untold_text(), "sending": sorted(self._sending)}
+
+    def _take(self, messages: Sequence[Mapping[str, Any]]) -> None:
+        """Add what other members know. The incidents come first, because they show which gaps were told."""
+        for each in messages:
+            self._narrator.take(incidents.decode(each["text"]))
+        now_ms = clock.epoch_ms()
+        for each in messages:
+            self._narrator.recall(untold_downtimes.decode(each.get("untold", ""), now_ms), now_ms)
+        self._note_gaps()
+
+    def _untold_text(self) -> str:
+        now_ms = clock.epoch_ms()
+        return untold_downtimes.encode(self._gaps.untold(now_ms), now_ms)
+
+    def _note_gaps(self) -> None:
+        self._gaps_changed.set()
+        is_needed = (self._alerting.tells_health or self._saved_gaps) and not self._closed
+        if is_needed and (self._gaps_saver is None or self._gaps_saver.done()):
+            self._gaps_saver = self._tasks.start(self._save_gaps())
+
+    async def _save_gaps(self) -> None:
+        """Keep the file up to date until it has no gap. One that has expired must not come back at the next start."""
+        while True:
+            self._gaps_changed.clear()
+            now_ms = clock.epoch_ms()
+            if (gaps := self._gaps.untold(now_ms)) != self._saved_gaps:
+                text = untold_downtimes.encode(gaps, now_ms)
+                try:
+                    await asyncio.to_thread(write_atomically, self._gaps_path, text.encode())
+                except OSError as error:
+                    _log.warning("%s cannot be written, so a restart may lose alerts: %s", self._gaps_path, error)
+                self._saved_gaps = gaps
+            if not (gaps or self._gaps_changed.is_set()):
+                return
+            with suppress(TimeoutError):
+                async with asyncio.timeout(KEPT_MS / 1000):
+                    await self._gaps_changed.wait()
 
     async def _save(self) -> None:
         async with self._writing:

@@ -1,10 +1,11 @@
 """Remembers the recent times in which primitives were down, from the sightings of the availability record.
 
 Most outages are over before the verdict of health is asked. Every member keeps the gaps, so a new DC knows them too.
+A crm that has started since gets them from its disk, or from another member (`untold_downtimes`).
 """
 
 from collections import deque
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
@@ -27,10 +28,17 @@ MAX_INTERRUPTIONS: Final = 100
 
 
 class Interruption(NamedTuple):
-    """One outage without any uptime in it."""
+    """One outage without any uptime in it. `fault` and `stalled`: as in `Downtime`."""
 
     onset: Onset
     end_ms: int
+    fault: str = ""
+    stalled: bool = False
+
+    def followed_by(self, later: Interruption) -> Interruption:
+        """Return the outage that both make together. A failure explains it better than a stall."""
+        cause = later if later.fault and (not self.fault or (self.stalled and not later.stalled)) else self
+        return cause._replace(onset=later.onset.earliest(self.onset), end_ms=max(later.end_ms, self.end_ms))
 
 
 @dataclass(frozen=True, slots=True)
@@ -51,6 +59,8 @@ class Downtime:
     """Whether it has only waited, without a failure (`crm.policy.history.stalls`)."""
     unconfirmed: bool = False
     """Whether its node may have gone on serving, because nobody has fenced it."""
+    seen_until_ms: int = 0
+    """If this crm has only heard of it: until when it is known to have lasted."""
 
     @property
     def onset(self) -> Onset:
@@ -72,6 +82,7 @@ class Downtimes:
         self._stalled_ms: dict[str, int] = {}
         """When the last stall of each primitive has ended."""
         self._interruptions: dict[str, list[Interruption]] = {}
+        self._recalled: set[str] = set()
         self._changed_ms = 0
         self.watched_since_ms = FOREVER_MS
         """The time of the first sighting. This member does not know what happened before."""
@@ -110,20 +121,27 @@ class Downtimes:
         is_down = bool(known) and known[-1].end_ms == FOREVER_MS
         if state is State.UP and is_down:
             known[-1] = known[-1]._replace(end_ms=now_ms)
-        elif state is State.DOWN and not is_down:
+        elif state is State.DOWN:
             begin_ms = sighting.loss.since_ms if sighting.loss else now_ms
-            new = Interruption(Onset(begin_ms, begin_ms).earliest(sighting.onset), FOREVER_MS)
-            self._interruptions[part] = [*known, new][-MAX_INTERRUPTIONS:]
+            onset, fault = Onset(begin_ms, begin_ms).earliest(sighting.onset), _fault(sighting, was_up=False)
+            new = Interruption(onset, FOREVER_MS, fault, sighting.stalled)
+            if is_down:
+                known[-1] = known[-1].followed_by(new._replace(onset=known[-1].onset))
+            else:
+                self._interruptions[part] = [*known, new][-MAX_INTERRUPTIONS:]
 
     def interruptions(self, parts: Iterable[str], since_ms: int) -> list[Interruption]:
-        """Return the separate outages of a service since a time. None are returned if some are forgotten."""
+        """Return the separate outages of a service since a time. None are returned if some are forgotten.
+
+        The last one ends at `FOREVER_MS` while it lasts.
+        """
         own = [self._interruptions.get(part, []) for part in parts]
         if any(len(each) == MAX_INTERRUPTIONS and each[0].onset.worked_ms > since_ms for each in own):
             return []
         found: list[Interruption] = []
-        for each in sorted(one for known in own for one in known if since_ms < one.end_ms < FOREVER_MS):
+        for each in sorted(one for known in own for one in known if since_ms < one.end_ms):
             if found and each.onset.down_ms - found[-1].end_ms < LEAST_UP_MS:
-                found[-1] = Interruption(each.onset.earliest(found[-1].onset), max(each.end_ms, found[-1].end_ms))
+                found[-1] = found[-1].followed_by(each)
             else:
                 found.append(each)
         return found
@@ -148,7 +166,30 @@ class Downtimes:
                 gap.stalled and (sighting.stalled or not fault),
             )
             unconfirmed = (sighting.unconfirmed and not gap.certain) or (gap.unconfirmed and not is_accident)
+            gap = replace(gap, seen_until_ms=0) if evidence.state is State.DOWN else gap
             self._gaps[part] = replace(gap, end_ms=0, certain=certain, stalled=stalled, unconfirmed=unconfirmed)
+
+    def untold(self, now_ms: int) -> dict[str, Downtime]:
+        """Return the gaps that wait for their message, or for that about their end."""
+        recent = ((part, each) for part in self._gaps for each in self.of([part], now_ms))
+        return {
+            part: each for part, each in recent if each.fault and (each.is_worth_telling(now_ms) or not each.stalled)
+        }
+
+    def recall(self, gaps: Mapping[str, Downtime], now_ms: int) -> None:
+        """Take gaps from before this crm began to watch. Each is taken once, so that a forgotten one stays so."""
+        for part, gap in gaps.items():
+            has_own = any(each.fault for each in self.of([part], now_ms))
+            is_up = part in self._up
+            if (
+                gap.begin_ms >= self.watched_since_ms
+                or part in self._recalled
+                or has_own
+                or (is_up and not gap.certain)
+            ):
+                continue
+            self._recalled.add(part)
+            self._gaps[part] = replace(gap, end_ms=now_ms if is_up else 0)
 
     def of(self, parts: Iterable[str], now_ms: int) -> list[Downtime]:
         """Return the gaps of these primitives, oldest first."""

@@ -36,6 +36,8 @@ class Service:
     """Whether it connects a remote node. That node works on while another member takes the connection over."""
     units: str = ""
     """Those of its `parts` that are services of systemd, in the order of their start."""
+    unfit: bool = False
+    """Whether the disk with its data, or the interface with its address, has failed on a node where it runs."""
 
     @property
     def place(self) -> str:

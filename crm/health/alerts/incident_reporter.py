@@ -12,13 +12,13 @@ This class reads no clock. Its times are milliseconds since the epoch.
 """
 
 import re
-from collections.abc import Callable, Collection, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from crm.health.alerts.downtimes import Downtimes
+from crm.health.alerts.downtimes import Downtime, Downtimes
 from crm.health.alerts.health_snapshot import Fate, HealthSnapshot, Problem
-from crm.health.alerts.incidents import Incident, Incidents
+from crm.health.alerts.incidents import MAX_AGE_MS, Incident, Incidents
 from crm.health.alerts.outages import Outages
 from crm.health.alerts.planned_work import BOOT_MS, LASTING_MS, PLANNED_MS, PlannedWork
 from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span, span_between
@@ -93,8 +93,14 @@ class IncidentReporter:
         for each in self._incidents.merge(incidents):
             self._gaps.forget(each.parts.split())
 
+    def recall(self, gaps: Mapping[str, Downtime], now_ms: int) -> None:
+        """Add gaps that an earlier crm or another member has seen, unless they were told to their end."""
+        told, oldest_ms = self._incidents.told_until() if gaps else {}, now_ms - MAX_AGE_MS
+        news = {part: each for part, each in gaps.items() if each.begin_ms > max(oldest_ms, told.get(part, 0))}
+        self._gaps.recall(news, now_ms)
+
     def _open(self, incident: Incident) -> None:
-        """Add an incident. One with another severity goes on in it, so that one ends without a message."""
+        """Add an incident. One with another severity or cause goes on in it, so that one ends without a message."""
         if (last := self._incidents.last(incident.key)) and not last.end_ms:
             self._incidents.merge([last.superseded(self.timers.now_ms)])
             incident = replace(incident, begin_ms=last.begin_ms)

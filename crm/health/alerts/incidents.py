@@ -105,6 +105,11 @@ class Incidents:
         """Return the incidents that have not ended."""
         return {key: each for key in self._all if (each := self.last(key)) and not each.end_ms}
 
+    def told_until(self) -> dict[str, int]:
+        """Return the end of the last outage of each primitive whose incident is over."""
+        outages = (each for each in self._each() if each.closing)
+        return {part: each.end_ms for each in outages for part in each.parts.split()}
+
     def merge(self, incidents: Iterable[Incident]) -> list[Incident]:
         """Add incidents, or news about them. Return those whose end is news."""
         ended = []

@@ -1,7 +1,8 @@
 """Decides when the outage of a service is told, and when it is over.
 
 Theory of operation. An outage is told when the cluster has done what it can, so the message has the final reason. It
-ends when the service has been seen running for a while, so a service that keeps crashing is one incident. The outage of
+ends when the service has been seen running for a while, so a service that keeps crashing is one incident. An outage
+with another cause is told within that incident, too. The outage of
 a need has one message, which names the services that wait for it. Outages that began in the same moment, as with
 the loss of a node, end together if the cluster brings all of them back.
 
@@ -9,6 +10,7 @@ The patience counts from the moment when the cluster has noticed a fault. The le
 when the service was last known to work, as in the availability record.
 """
 
+import re
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from itertools import takewhile
@@ -19,6 +21,7 @@ from crm.health.alerts.health_snapshot import HealthSnapshot, Problem, Service
 from crm.health.alerts.incidents import Incident, Incidents
 from crm.health.alerts.planned_work import LASTING_MS, PLANNED_MS, PlannedWork
 from crm.health.alerts.timers import BUSY_MS, STEADY_MS, Timers, span, span_between
+from crm.health.availability.from_events import FOREVER_MS
 from crm.health.availability.recorder import Onset
 from crm.health.codes import Code
 from crm.health.finding import Identity
@@ -32,6 +35,8 @@ NOTICED_MS: Final = 15_000
 RESUMED_MS: Final = 60_000
 """Time after the return of a need in which a service has to work again, if necessary by a restart."""
 MAX_NAMED: Final = 4
+MAX_CAUSES: Final = 6
+"""So many different causes are told within one incident."""
 TOGETHER_MS: Final = 90_000
 """Time for which the end of an outage waits for the other services that went down in the same moment."""
 UNWATCHED: Final = "It may have worked in between, because the node that tells this has started since."
@@ -65,7 +70,8 @@ def _length(gaps: Sequence[Downtime], begin_ms: int, end_ms: int) -> str:
     has_seen = any(each.onset.worked_ms < begin_ms + STEADY_MS for each in gaps if not each.found_down)
     if _is_unconfirmed(gaps):
         return f"at most {span(end_ms - onset.worked_ms)}"
-    return span_between(end_ms - (onset.down_ms if has_seen else begin_ms), end_ms - onset.worked_ms)
+    sure_ms = min(end_ms, max((each.seen_until_ms or end_ms for each in gaps), default=end_ms))
+    return span_between(sure_ms - (onset.down_ms if has_seen else begin_ms), end_ms - onset.worked_ms)
 
 
 def _is_unconfirmed(gaps: Sequence[Downtime]) -> bool:
@@ -74,8 +80,17 @@ def _is_unconfirmed(gaps: Sequence[Downtime]) -> bool:
     return bool(accidents) and all(each.unconfirmed for each in accidents)
 
 
-def _one_by_one(found: Sequence[Interruption]) -> str:
+def _causes(found: Sequence[Interruption]) -> list[str]:
+    """Return the different faults of these outages. Two that differ only in numbers, such as a process id, are one."""
+    first: dict[str, str] = {}
+    for each in found:
+        first.setdefault(re.sub(r"\b\d[\w.]*", "", each.fault), each.fault)
+    return list(first.values())
+
+
+def _one_by_one(interruptions: Sequence[Interruption]) -> str:
     """Return a sentence about an incident in which the service has worked in between."""
+    found = [each for each in interruptions if each.end_ms < FOREVER_MS]
     if len(found) < 2:
         return ""
     lengths = [(each.end_ms - each.onset.down_ms, each.end_ms - each.onset.worked_ms) for each in found]
@@ -113,7 +128,9 @@ class Outages:
         for service in picture.services:
             if recovers and not picture.idle and service.state != "up":
                 continue
-            if _key(service.id) in current or self._waits_for_needs(service, current):
+            if incident := current.get(_key(service.id)):
+                yield from self._relapse(incident, service)
+            if incident or self._waits_for_needs(service, current):
                 continue
             if found := self._outage(service, picture.idle):
                 users = [
@@ -124,6 +141,22 @@ class Outages:
                 )
                 # The message about the quorum has said that it is down.
                 yield replace(found, opening="") if recovers and service.state == "up" else found
+
+    def _relapse(self, incident: Incident, service: Service) -> Iterator[Incident]:
+        """Yield the message about a further outage whose cause is new. It goes on in the open incident."""
+        found = self._gaps.interruptions(service.parts.split(), incident.begin_ms)
+        later = [each for each in found[1:] if each.fault and not self._is_short_stall(each)]
+        if service.state == "off" or not len(causes := _causes([*found[:1], *later])) > 1:
+            return
+        text = f"{service.id} went down again, because {causes[:MAX_CAUSES][-1].rstrip('.')}."
+        if text != incident.opening:
+            again = self._incidents.next(incident.key, incident.severity, text, service.remedy, incident.begin_ms)
+            yield replace(again, parts=service.parts)
+
+    def _is_short_stall(self, found: Interruption) -> bool:
+        if found.stalled and found.end_ms == FOREVER_MS:
+            return not self._timers.has_lasted(found.onset.down_ms, SHORT_STALL_MS)
+        return found.stalled and found.end_ms - found.onset.down_ms < SHORT_STALL_MS
 
     def _has_new_quorum(self, picture: HealthSnapshot, lacked_quorum: bool) -> bool:
         """Return whether quorum is back for less than `BUSY_MS`. No recovery could begin before."""
@@ -257,7 +290,7 @@ class Outages:
 
     def _is_back(self, service: Service, idle: bool) -> bool:
         """Return whether a service was seen running. When its failure expires during the recovery, it only seems to."""
-        if service.state != "up" or service.awaited:
+        if service.state != "up" or service.awaited or service.unfit:
             return False
         gaps = self._gaps_of(service) if idle else self._gaps.of(service.parts.split(), self._timers.now_ms)
         return all(each.end_ms for each in gaps)

@@ -32,7 +32,7 @@ from crm.health.status.services import (
 )
 from crm.health.status.steps import why
 from crm.health.status.words import short
-from crm.policy import needs
+from crm.policy import needs, unfit_services
 from crm.policy.model import ClusterState
 from crm.policy.reasons.words import listed
 from crm.policy.state import unpack
@@ -61,7 +61,7 @@ def picture_of(
     members = (node for node in status.nodes if not node.kind and node.name not in accepted)
     away = [node for node in members if node.state != "online" or "shutting down" in node.notes]
     return HealthSnapshot(
-        _with_losses(state, _with_needs(state, found)),
+        _with_faults(state, _with_losses(state, _with_needs(state, found))),
         tuple(_problems(status, bool(away))),
         idle=not status.activity,
         fates=tuple(filter(None, map(Observer(state, status, about).fate, told))) if told else (),
@@ -97,6 +97,18 @@ def _with_losses(state: ClusterState, found: tuple[Service, ...]) -> tuple[Servi
     return tuple(
         replace(each, loss=loss.text, loss_s=loss.at_s) if (loss := losses.get(each.id)) else each for each in found
     )
+
+
+def _with_faults(state: ClusterState, found: tuple[Service, ...]) -> tuple[Service, ...]:
+    """Mark the services that cannot work where they run. Their monitors may well pass."""
+    faults = unfit_services.faults_of(state)
+    unfit = {
+        service.name
+        for service in (unfit_services.needing(state, faults) if faults else ())
+        for node in filter(service.serves_on, service.faults)
+        if any(service.suffers_from(each, node) and not each.inferred for each in service.present_faults(node))
+    }
+    return tuple(replace(each, unfit=True) if each.id in unfit else each for each in found)
 
 
 def _without_quorum(status: ClusterStatus, finding: Finding) -> Problem:

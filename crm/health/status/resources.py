@@ -303,7 +303,9 @@ class Resources:
                 flags.append("does not migrate before a cleanup")
             if rsc.pending_operation in _PENDING and (began := pending_since(self._state, rsc)):
                 flags.append(f"{SINCE}{clock(began)}")
-            if len(rsc.active_nodes) > 1 and rsc.pending_operation is None:
+            # A fence device has no process and no data. It starts elsewhere before its former node is fenced.
+            places = [node for node in rsc.active_nodes if not (node.unclean and rsc.standard == "stonith")]
+            if len(places) > 1 and rsc.pending_operation is None:
                 flags.append(SEVERAL_NODES)
             if rsc.lock_node is not None:
                 flags.append(f"locked to {rsc.lock_node.name}")
