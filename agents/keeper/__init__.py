@@ -12,7 +12,7 @@ Each instance has a background process, the keeper. The agent's actions only sta
 | `standby_lag` | finds the standbys that keep up (sans-I/O) |
 | `actions`, `parameters` | the OCF actions. They read `agents.common.formats.monitor_result` |
 | `loop`, `clock`, `decision_log` | the loop of every keeper, its time, and the reasons in its log |
-| `answers` | when the server has last answered, which dates its outage |
+| `answers`, `last_words` | when the server has last answered, and what it has logged since |
 | `rest`, `alarms` | the rest of a keeper while nothing changes, and the events that end it |
 | `database_keeper`, `background_repair`, `election` | the keeper's loop, its repairs, and the votes for a promotion |
 | `promotion` | the order of a promotion, and of giving it back |

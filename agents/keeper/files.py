@@ -50,10 +50,10 @@ def read(path: Path) -> str:
         return ""
 
 
-def last_lines(path: Path, most_bytes: int = 8192) -> list[str]:
+def last_lines(path: Path, most_bytes: int = 8192, *, since: int = 0) -> list[str]:
     """Return the end of a log without the keeper's decisions. They follow a server's error, and would hide it."""
     with path.open("rb") as file:
-        file.seek(max(0, path.stat().st_size - most_bytes))
+        file.seek(max(since, path.stat().st_size - most_bytes))
         return [each for each in file.read().decode(errors="replace").splitlines() if f"vigil: {DECIDED}" not in each]
 
 

@@ -261,7 +261,8 @@ class Machine:
 WITHOUT_ROWS = (
     "SET synchronous_commit",
     "'synchronous_commit=' ||",
-    "pg_roles WHERE",
+    "FROM pg_authid WHERE rolname",
+    "'checkpointer'",
     "LOGIN REPLICATION",
     "pending_restart",
     "'logical'",

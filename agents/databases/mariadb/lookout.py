@@ -49,7 +49,7 @@ class MariadbLookout:
     def _glance(self) -> object:
         assert self.seen is not None
         server, now_s = self._server, self._server.clock.steady_s()
-        with server.answers.awaiting("query"):
+        with server.asking():
             rows = server.session.query(_GLANCE)
         if now_s > self._accounts[1] + ACCOUNTS_S:
             self._accounts = server.session.query(ACCOUNTS), now_s

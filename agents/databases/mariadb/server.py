@@ -6,8 +6,9 @@ import re
 import secrets
 import signal
 import subprocess
+from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, suppress
+from contextlib import closing, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
@@ -29,10 +30,11 @@ from agents.databases.mariadb.session import (
     Session,
     SqlError,
 )
-from agents.keeper import files
+from agents.keeper import files, last_words
 from agents.keeper.account import Account, privileged
 from agents.keeper.answers import Answers
 from agents.keeper.clock import Clock
+from agents.keeper.last_words import LastWords
 from agents.sdk import AgentFailure
 
 LOOK_S: Final = 0.02
@@ -66,6 +68,7 @@ _FIXED: Final = {
     "relay_log_recovery": "0",
     "max_relay_log_size": "16M",  # A replay has to read the part of the first file that is already applied.
 }
+_NO_LIMITS: Final = "MAX_QUERIES_PER_HOUR 0 MAX_UPDATES_PER_HOUR 0 MAX_CONNECTIONS_PER_HOUR 0 MAX_USER_CONNECTIONS 0"
 ACCOUNTS: Final = f"SELECT * FROM mysql.global_priv WHERE User IN ('{KEEPER}', '{REPLICATION}') ORDER BY User, Host"
 
 
@@ -99,17 +102,16 @@ class Server:
         self._spare: Session | None = None
         self._child: subprocess.Popen[bytes] | None = None
         self._accounts: object = None
+        self._last_words = LastWords(given.log_path)
         self._is_late = False
 
     def log(self, text: str) -> None:
         files.log(self.given.log_path, text, self.clock)
 
     def last_error(self) -> str:
-        """Return the first error since the agent's last line in the log, as the end of a sentence."""
-        with suppress(OSError):
-            lines = "\n".join(files.last_lines(self.given.log_path)).rpartition(" vigil: ")[2].splitlines()
-            return next((f":{line.partition('[ERROR]')[2]}" for line in lines if "[ERROR]" in line), "")
-        return ""
+        """Return the first error since the server's start or last answer, as the end of a sentence."""
+        errors = (line.partition("[ERROR]")[2].strip() for line in self._last_words.lines() if "[ERROR]" in line)
+        return last_words.explain(next(errors, ""), self._child.poll() if self._child else None)
 
     # --- processes
 
@@ -161,6 +163,7 @@ class Server:
         }
         self.log(f"starting with server_id {folder.life.server_id}{', to follow the new primary' if rewind else ''}")
         words = (options.program("mariadbd"), *options.files, *(f"--{name}={each}" for name, each in values.items()))
+        self._last_words.forget(self._last_words.place())
         with given.log_path.open("ab") as output:
             self._child = self.account.spawn(words, output, detached=True)
 
@@ -306,10 +309,18 @@ class Server:
         """Note that the server has used up its time between two rounds. The next `look` says so at once."""
         self._is_late = True
 
+    @contextmanager
+    def asking(self) -> Iterator[None]:
+        """Note whether the server answers the queries in this block."""
+        place = self._last_words.place()
+        with self.answers.awaiting("query"):
+            yield
+        self._last_words.forget(place)
+
     def look(self) -> Seen:
         if self._is_late:
             raise TimeoutError(NO_ANSWER)
-        with self.answers.awaiting("query"):
+        with self.asking():
             try:
                 seen = self.session.look()
             except ConnectionError:  # Somebody may have ended only this session.
@@ -351,7 +362,14 @@ class Server:
 
     def keep_accounts(self) -> None:
         """Create the agent's accounts again, if somebody has changed them."""
-        if self.session.query(ACCOUNTS) != self._accounts:
+        found = self.session.query(ACCOUNTS)
+        # A login takes the account with the most specific host. A standby keeps such a one, because its primary may
+        # yet send statements about it.
+        for each in found if self.folder.life.promoted else ():
+            if each["User"] == REPLICATION and each["Host"] != "%":
+                self.log(f"dropping the account {REPLICATION}@{each['Host']}, which hides that of the standbys")
+                self.session.query("DROP USER %s@%s", REPLICATION, each["Host"])
+        if found != self._accounts:
             has_tls = self.session.query(tls.VARIABLES)[0]["have_ssl"] == "YES"
             for statement in self._account_statements(has_tls=has_tls):
                 self.session.query(statement)
@@ -372,7 +390,7 @@ class Server:
             )
             for statement in (
                 f"GRANT {grant.format(f'{account} IDENTIFIED BY {password!r}')}",
-                f"ALTER USER {account} REQUIRE {transport} ACCOUNT UNLOCK PASSWORD EXPIRE NEVER",
+                f"ALTER USER {account} REQUIRE {transport} WITH {_NO_LIMITS} ACCOUNT UNLOCK PASSWORD EXPIRE NEVER",
             )
         ]
 

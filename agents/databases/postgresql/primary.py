@@ -1,9 +1,5 @@
 """Does the keeper's work beside a primary: the role and the slots for standbys, and the steps of `rules.lead`."""
 
-import base64
-import hashlib
-import hmac
-import os
 import re
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import closing
@@ -13,6 +9,7 @@ from agents.common.formats.replication_record import ReplicationRecord
 from agents.databases.postgresql import promotion_origin
 from agents.databases.postgresql.control_file import lsn_of
 from agents.databases.postgresql.logical_slots import LogicalSlots
+from agents.databases.postgresql.replication_role import ReplicationRole
 from agents.databases.postgresql.server import Server
 from agents.databases.postgresql.settings import LIST, SLOT_PREFIX, list_text, slot_of
 from agents.databases.postgresql.wire import Connection
@@ -25,15 +22,9 @@ from agents.keeper.standby_lag import StandbyLag
 REPORT_S: Final = 5.0
 """Time between two reports of the position and the floor. Each costs every node a write to its disk."""
 INSPECT_S: Final = 2.0
-"""Time between two looks at the settings that lower the durability."""
+"""Time between two looks at the role, at the server's own processes, and at the settings that lower the durability."""
 MAX_FORKS: Final = 64
 """Number of earlier timelines in a report. A standby on an older one is copied."""
-_SCRAM_ITERATIONS: Final = 4096
-_FOR_REWIND: Final = (
-    "pg_ls_dir(text, boolean, boolean), pg_stat_file(text, boolean), "
-    "pg_read_binary_file(text), pg_read_binary_file(text, bigint, bigint, boolean)"
-)
-"""The functions that pg_rewind needs without a superuser, according to its manual."""
 _LOOK: Final = f"""SELECT timeline_id, checkpoint_lsn, current_setting('{LIST}'),
     pg_size_bytes(current_setting('wal_segment_size')) FROM pg_control_checkpoint()"""
 _SLOTS: Final = f"""SELECT slot_name, active, wal_status, application_name, state, flush_lsn, replay_lsn, sync_priority,
@@ -90,6 +81,7 @@ class Primary:
         self._clock = server.clock
         self._cluster = cluster
         self._logical = logical
+        self._role = ReplicationRole(server)
         self._mode = Mode(given.replication)
         self._pace = StandbyLag(given.standby_timeout, given.max_lag_mb << 20 if self._mode is Mode.ASYNC else None)
         self._waited: WaitFor | None = None
@@ -108,7 +100,7 @@ class Primary:
         """Return whether each connected standby has all WAL and is entitled, as far as it ever can be."""
         readers = self._server.given.readers
         waiting = [node for node, lag in self.lags.items() if any(lag) or node not in record.standbys]
-        return self._checkpoint is None and self._flows and readers.issuperset(waiting)
+        return self._checkpoint is None and self._flows and self._role.is_sound and readers.issuperset(waiting)
 
     def note_rest(self) -> None:
         """Note that no commit has waited until now."""
@@ -120,8 +112,8 @@ class Primary:
         assert record is not None
         if self.source is None:
             server.folder.forbid_writable_start()
-            self._create_role()
-        self._inspect(position.timeline)
+            self._role.create()
+        self._inspect(position.timeline, hands_off=view.maintenance)
         waited, slack = self._read_list()
         self._finish_checkpoint()
         [[timeline, checkpoint, in_force, segment_bytes]] = server.query(_LOOK, prepared=True)
@@ -187,10 +179,14 @@ class Primary:
         if cut := ", ".join(f"'{each.partition('%')[0]}'" for each in self._cluster.cut_addresses()):
             self._server.query(f"{_END_SENDERS} AND client_addr IN ({cut})")
 
-    def _inspect(self, timeline: int) -> None:
+    def _inspect(self, timeline: int, *, hands_off: bool) -> None:
         server, folder = self._server, self._server.folder
-        if self._mode is not Mode.ASYNC and self._clock.steady_s() > self._inspected_s + INSPECT_S:
-            self.lowered = ", ".join(each for [each] in server.query(_LOWERED, prepared=True))
+        if self._clock.steady_s() > self._inspected_s + INSPECT_S:
+            if self._mode is not Mode.ASYNC:
+                self.lowered = ", ".join(each for [each] in server.query(_LOWERED, prepared=True))
+            if not hands_off:
+                self._role.repair()
+                server.wake_writers()
             self._inspected_s = self._clock.steady_s()
         alone = server.given.keep_lost_writes and (self._mode is Mode.ASYNC or bool(self.lowered))
         folder.note_past(promotion_origin.leading(folder.notes.past, timeline, lowered=alone, started=folder.started()))
@@ -243,15 +239,6 @@ class Primary:
     def _take_mark(self) -> None:
         self._mark = lsn_of(self._server.query("SELECT pg_current_wal_flush_lsn()")[0][0])
 
-    def _create_role(self) -> None:
-        server, role = self._server, self._server.given.replication_user
-        verb = "ALTER" if server.query(f"SELECT 1 FROM pg_roles WHERE rolname = '{role}'") else "CREATE"
-        server.query(
-            f"""{verb} ROLE "{role}" LOGIN REPLICATION PASSWORD '{_verifier(server.given.password)}';
-            GRANT CONNECT ON DATABASE postgres TO "{role}"; GRANT EXECUTE ON FUNCTION {_FOR_REWIND} TO "{role}";
-            GRANT pg_read_all_stats TO "{role}" """
-        )
-
 
 def keep_slots(server: Server, allowed: Collection[str], needed: Collection[str]) -> dict[str, Slot]:
     """Create the slots of the needed nodes, and drop those that are lost or not allowed. Return the slots by node."""
@@ -278,12 +265,3 @@ def keep_delayed_slots(server: Server, reserved: str) -> None:
                 f"""SELECT pg_replication_slot_advance('{slot.name}', '{wanted[node]}')
                 WHERE pg_last_wal_replay_lsn() > '{slot.oldest}'"""
             )
-
-
-def _verifier(password: str) -> str:
-    """Return what the server stores of a password (RFC 5803). So no statement and no log has the password itself."""
-    salt = os.urandom(16)
-    salted = hashlib.pbkdf2_hmac("sha256", password.encode(), salt, _SCRAM_ITERATIONS)
-    client, server = (hmac.digest(salted, name, "sha256") for name in (b"Client Key", b"Server Key"))
-    parts = (base64.b64encode(each).decode() for each in (salt, hashlib.sha256(client).digest(), server))
-    return "SCRAM-SHA-256${}:{}${}:{}".format(_SCRAM_ITERATIONS, *parts)

@@ -19,12 +19,13 @@ from agents.databases.postgresql.parameters import Parameters
 from agents.databases.postgresql.promotion_origin import TARGETS
 from agents.databases.postgresql.settings import Settings
 from agents.databases.postgresql.wire import Connection, SqlError
-from agents.keeper import files
+from agents.keeper import files, last_words
 from agents.keeper.account import Account
 from agents.keeper.answers import Answers
 from agents.keeper.clock import Clock
 from agents.keeper.facts import Hold, Position
 from agents.keeper.files import last_lines, read
+from agents.keeper.last_words import LastWords
 from agents.sdk import AgentFailure
 
 LOOK_S: Final = 0.01
@@ -59,6 +60,8 @@ _LOOK: Final = f"""SELECT pg_last_wal_replay_lsn(), pg_last_wal_receive_lsn(),
     CASE WHEN pg_is_in_recovery() THEN
         (SELECT wait_event_type || ' ' || wait_event FROM pg_stat_get_activity(NULL) WHERE backend_type = 'startup')
     END, {_TARGETED}"""
+_WRITERS: Final = """SELECT pid, backend_type FROM pg_stat_get_activity(NULL)
+    WHERE backend_type IN ('checkpointer', 'background writer', 'walwriter', 'archiver', 'io worker')"""
 _LIMITS: Final = f"""WITH files AS (SELECT * FROM pg_file_settings) SELECT name,
     coalesce((SELECT setting FROM files WHERE lower(files.name) = known.name ORDER BY seqno DESC LIMIT 1), boot_val)
     FROM pg_settings known WHERE name = ANY('{{{",".join(LIMITS)}}}')"""
@@ -96,6 +99,7 @@ class Server:
         self._admitted_s = -PATIENCE_S
         self._hangs = self._is_late = False
         self._replayed: Position | None = None
+        self._last_words = LastWords(given.log_path)
 
     def log(self, text: str) -> None:
         files.log(self.given.log_path, text, self.clock)
@@ -194,6 +198,7 @@ class Server:
     def start(self, overrides: Mapping[str, str]) -> None:
         given = self.given
         self._hangs = False
+        self._last_words.forget(self._last_words.place())
         overrides = {**self.access.prepare(), **overrides}
         # After a boot, another process can have the id that this file names.
         (given.pgdata / "postmaster.pid").unlink(missing_ok=True)
@@ -259,6 +264,17 @@ class Server:
     def wake(self) -> None:
         self._send_all(signal.SIGCONT)
 
+    def wake_writers(self) -> None:
+        """Let the processes go on that write for all sessions, if somebody has suspended one.
+
+        Sessions learn only from the checkpointer that commits need no standby any more.
+        """
+        for pid, kind in self.query(_WRITERS, prepared=True):
+            with suppress(OSError):
+                if Path(f"/proc/{pid}/stat").read_bytes().rpartition(b") ")[2].startswith(b"T"):
+                    os.kill(int(pid), signal.SIGCONT)
+                    self.log(f"the {kind} was suspended, and goes on")
+
     def send(self, number: signal.Signals) -> bool:
         if (pid := self.postmaster()) is not None:
             with suppress(ProcessLookupError):
@@ -282,10 +298,11 @@ class Server:
         return True
 
     def last_error(self) -> str:
-        """Return the end of a sentence, with the log's last error if there is one."""
-        lines = "\n".join(last_lines(self.given.log_path)[-8:]) if presence.exists(self.given.log_path) else ""
-        errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) +(?!the database system is|terminating)(.*)", lines)
-        return f"{f': {errors[-1]}' if errors else ''} (see {self.given.log_path})"
+        """Return the end of a sentence, with the last error since the server's last answer if there is one."""
+        lines = "\n".join(self._last_words.lines()[-8:])
+        errors = re.findall(r"(?m)(?:FATAL:|PANIC:|^postgres:) ++(?!the database system is|terminating)(.*)", lines)
+        cause = last_words.explain(errors[-1] if errors else "", self._child.poll() if self._child else None)
+        return f"{cause} (see {self.given.log_path})"
 
     def way_to(self, node: str, address: str, **more: str) -> str:
         """Return the connection string for a node's server."""
@@ -334,6 +351,7 @@ class Server:
         if self.connection is not None and self.connection.has_answered():
             self.disconnect()  # An idle session only speaks when it is terminated.
         try:
+            place = self._last_words.place()
             with self.answers.awaiting("query"):
                 if self.connection is None:
                     self.connection = self.connect()
@@ -341,10 +359,12 @@ class Server:
                     # After a SET, pg_settings still shows the value that other sessions get.
                     self.connection.query("SET synchronous_commit = local")
                 self.connection.limit(within_s or self.given.server_timeout)
-                return self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
+                rows = self.connection.query_prepared(sql) if prepared else self.connection.query(sql)
         except OSError, AgentFailure:
             self.disconnect()
             raise
+        self._last_words.forget(place)
+        return rows
 
     def _check_identity(self, connection: Connection) -> None:
         [[folder]] = connection.query("SHOW data_directory")

@@ -151,6 +151,8 @@ def test_what_root_writes_on_a_standby_is_kept(pair, statements):
         (0, "SET GLOBAL rpl_semi_sync_master_enabled = 0"),
         (0, "SET GLOBAL rpl_semi_sync_master_timeout = 1, GLOBAL sync_binlog = 0, GLOBAL read_only = 1"),
         (0, "DROP USER vigil_replication, vigil_keeper@localhost; KILL USER vigil_replication"),
+        (0, "ALTER USER vigil_replication WITH MAX_USER_CONNECTIONS -1; KILL USER vigil_replication"),
+        (0, "CREATE USER vigil_replication@'127.%' IDENTIFIED BY 'other'; KILL USER vigil_replication"),
     ],
 )
 def test_changes_by_hand_are_set_back(pair, role, statements):

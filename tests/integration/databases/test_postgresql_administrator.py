@@ -293,8 +293,40 @@ def test_the_agent_returns_to_a_replaced_pg_hba_and_names_a_wrong_password(pair)
         node.shell("echo 'local all app scram-sha-256' > data/pg_hba.conf; pg_ctl reload")
     pair.switch(n1, n2)
     pair.whole()
+    pair.maintenance = True
     n2.sql("ALTER ROLE vigil_replication PASSWORD 'y'", "SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
     pair.until(lambda: "password+authentication+failed" in n1.attributes["measurement-db"])
+
+
+@pytest.mark.extended
+def test_the_keeper_sets_the_role_for_the_replication_back(pair):
+    n1, _ = pair
+    for change in (
+        "ALTER ROLE vigil_replication PASSWORD 'y'",
+        "ALTER ROLE vigil_replication NOLOGIN NOREPLICATION CONNECTION LIMIT 0 VALID UNTIL '2001-01-01'",
+        "REVOKE EXECUTE ON FUNCTION pg_read_binary_file(text) FROM vigil_replication",
+        "DROP OWNED BY vigil_replication; DROP ROLE vigil_replication",
+    ):
+        repairs = n1.log.count("is set back")
+        n1.sql(change, "SELECT pg_terminate_backend(pid) FROM pg_stat_replication")
+        pair.until(lambda: n1.log.count("is set back") > repairs)  # noqa: B023 (it is called at once)
+        pair.whole()
+    assert n1.log.count("is set back") == 4
+
+
+@pytest.mark.extended
+def test_commits_go_on_with_a_suspended_checkpointer_and_a_killed_standby_is_not_blamed_on_an_old_error(pair):
+    n1, n2 = pair
+    os.kill(int(n1.sql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")), signal.SIGSTOP)
+    with (n2.home / "log").open("a") as log:
+        log.write("FATAL:  could not receive data from WAL stream\n")
+    n2.round()
+    n2.server.send(signal.SIGKILL)
+    pair.until(lambda: n2.condition == "failed")
+    assert n2.server.last_error().startswith(": it was killed with SIGKILL (see ")
+    n2.crash()
+    pair.write()
+    assert "the checkpointer was suspended, and goes on" in n1.log
 
 
 def test_lowered_durability_is_told_and_its_writes_are_not_rewound_away(pair):

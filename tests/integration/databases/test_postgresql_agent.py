@@ -289,7 +289,9 @@ def test_an_absent_standby_keeps_little_wal_and_survives_a_power_cut_during_its_
     debian.on(primary, debian.psql(*["SELECT pg_switch_wal()", "CHECKPOINT"] * 20))
     kept = "SELECT count(*) FROM pg_ls_waldir() WHERE name < pg_walfile_name(pg_current_wal_lsn()) AND size > 9999"
     assert int(debian.on(primary, debian.psql(kept))) <= 10
-    # A copy begins with a checkpoint, so it cannot end while the checkpointer is frozen.
+    # A copy begins with a checkpoint, so it cannot end while the checkpointer is frozen. Outside of a
+    # maintenance, the keeper would wake it.
+    debian.crm(primary, "--force", "--wait", "node", "maintenance", primary)
     checkpointer = debian.on(
         primary, debian.psql("SELECT pid FROM pg_stat_activity WHERE backend_type = 'checkpointer'")
     )
@@ -301,6 +303,7 @@ def test_an_absent_standby_keeps_little_wal_and_survives_a_power_cut_during_its_
     assert debian.set_aside(standby)
     debian.ask("crash", node=standby)
     debian.on(primary, f"kill -CONT {checkpointer}")
+    debian.crm(primary, "node", "ready", primary)
     debian.until(primary, f"crm_mon -1 | grep -q 'OFFLINE: . {standby}'")
     debian.boot(standby)
     assert debian.healed() == (primary, standby)

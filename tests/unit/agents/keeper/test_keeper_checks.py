@@ -12,6 +12,7 @@ from agents.keeper import decision_log, files, rules
 from agents.keeper.clock import Clock
 from agents.keeper.cluster import Breach, Cluster
 from agents.keeper.facts import Copy, Notes, Position, Report
+from agents.keeper.last_words import LastWords
 from agents.keeper.rules import Knowledge
 
 LAST = ReplicationRecord("db", 7, 3, "n1", ("n2",), True)
@@ -79,6 +80,19 @@ def test_decisions_do_not_hide_the_last_error_of_a_server(tmp_path):
     for _ in range(10):
         files.log(log, f"{files.DECIDED}n1 is failed", Clock())
     assert files.last_lines(log) == ["FATAL: no room"]
+
+
+def test_an_error_that_the_server_has_outlived_is_none_of_its_last_words(tmp_path):
+    log = tmp_path / "log"
+    words = LastWords(log)
+    assert words.lines() == []
+    log.write_text("FATAL: an old timeout\n")
+    words.forget(words.place())
+    assert words.lines() == []
+    log.write_text("FATAL: an old timeout\nPANIC: no room\n")
+    assert words.lines() == ["PANIC: no room"]
+    log.write_text("PANIC: rotated\n")
+    assert words.lines() == ["PANIC: rotated"]
 
 
 WITH_OWN_TIME = {
