@@ -114,6 +114,8 @@ class Downtimes:
                 self.forget([part])
             return
         self._up.pop(part, None)
+        if gap is not None and evidence.state is State.DOWN:
+            gap = replace(gap, seen_until_ms=0)
         self._note_down(part, gap, sighting, now_ms, was_up=was_up)
 
     def _note_interruption(self, part: str, sighting: Sighting, now_ms: int) -> None:
@@ -166,7 +168,6 @@ class Downtimes:
                 gap.stalled and (sighting.stalled or not fault),
             )
             unconfirmed = (sighting.unconfirmed and not gap.certain) or (gap.unconfirmed and not is_accident)
-            gap = replace(gap, seen_until_ms=0) if evidence.state is State.DOWN else gap
             self._gaps[part] = replace(gap, end_ms=0, certain=certain, stalled=stalled, unconfirmed=unconfirmed)
 
     def untold(self, now_ms: int) -> dict[str, Downtime]:

@@ -147,12 +147,7 @@ class AvailabilityObserver:
                     self._changed_nodes.add(update.node_id)
                 case status.Attributes():
                     self._reconfigured |= update.replace or "maintenance" in update.values
-                    if (
-                        update.replace
-                        or node_faults.ATTRIBUTE in update.values
-                        or any(map(stalls.concerns, update.values))
-                        or any(map(hang_onsets.concerns, update.values))
-                    ):
+                    if update.replace or any(map(_dates_outages, update.values)):
                         self._changed_attributes.add(update.node_id)
                 case status.NodeState():
                     self._regrouped = True
@@ -347,6 +342,10 @@ class AvailabilityObserver:
         node_id = next((each for each, name in self._names.items() if name == node), node)
         permanent = status.permanent_attributes(document, node_id, self._read_ms // 1000)
         return permanent | status.transient_attributes(document, node_id)
+
+
+def _dates_outages(attribute: str) -> bool:
+    return attribute == node_faults.ATTRIBUTE or stalls.concerns(attribute) or hang_onsets.concerns(attribute)
 
 
 def _last_failure(history: _Element) -> HistoryEntry:
