@@ -11,6 +11,7 @@ from enum import StrEnum
 from pathlib import PurePath
 from typing import Final
 
+from agents.common import known_agents
 from agents.common.foreign_text import command_line
 from agents.common.formats import replication_record
 from crm.health.codes import Code
@@ -29,7 +30,7 @@ class Kind(StrEnum):
     """A kind of service. Each has its step in `crm.workflows.securing.work.STEPS`."""
 
     DATABASE = "database"
-    REDIS = "redis"
+    REDIS = "cache"
     EXPORT = "export"
 
 
@@ -83,8 +84,9 @@ def _listens_everywhere(kind: Kind, data: Copies) -> Exposure:
 
 
 def _exports(state: ClusterState) -> Iterator[Exposure]:
-    leaves = (each for top in state.resources for each in top.leaves() if each.type == "exportfs" and not each.removed)
-    for name, export in {each.config_id: each for each in leaves}.items():
+    leaves = (each for top in state.resources for each in top.leaves() if not each.removed)
+    exports = (each for each in leaves if known_agents.row(each.type).claim(known_agents.Kind.EXPORT))
+    for name, export in {each.config_id: each for each in exports}.items():
         given = state.operations.parameters(export, None)
         if given.get("clientspec") in _EVERYBODY:
             cause = f"{name} exports {given.get('directory', 'its folder')} to everybody who reaches its node."

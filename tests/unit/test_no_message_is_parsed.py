@@ -62,6 +62,8 @@ NO_MESSAGES = (
     ),
     "crm/health/status/routes.py _route",
     "crm/workflows/wizards/plans.py _of_listen",
+    "crm/workflows/wizards/plans.py _of_certificates",
+    "crm/health/exposures.py _databases",
 )
 """Marks in files and attributes, command lines, formats of Pacemaker, and the simulator, which judges our texts."""
 WHOLE_VALUES = re.compile(r"(flags|notes|row\.after)$")

@@ -11,6 +11,7 @@ rewrites their file.
 from collections.abc import Iterator, Mapping
 from functools import partial
 
+from agents.common import known_agents
 from agents.common.ipc import errors
 from agents.databases import listening
 from agents.databases.setup.job import Reach
@@ -22,14 +23,12 @@ from crm.cib.settings import Reader
 from crm.forecast.review.unserved_addresses import addresses_of
 from crm.health import exposures
 from crm.policy.model import ClusterState
-from crm.policy.replicas import copies, keepers, records
+from crm.policy.replicas import copies, keepers
 from crm.policy.replicas.copies import Copies
 from crm.workflows.driver.plan import Report, Run, Work
 from crm.workflows.securing import nodes
 from crm.workflows.securing.request import Subject, set_parameters
 from crm.workflows.steps import orders
-
-_SERVICES = {records.POSTGRESQL: "postgresql", records.OWN_MARIADB: "mariadb", records.REDIS: "redis"}
 
 
 def plan_with_keeper(subject: Subject) -> Work:
@@ -87,7 +86,7 @@ def _inspect(subject: Subject, data: Copies, configured: str) -> tuple[str, dict
     listen = _choose_listen(subject, configured, own)
     servers = [node.name for node in data.running]
     given = {name: value for name, value in data.parameters.items() if name != "password"}
-    order = orders.Access(_SERVICES[data.agent], {**given, "listen": listen}, servers, own)
+    order = orders.Access(known_agents.row(data.instances[0].type).wizard, {**given, "listen": listen}, servers, own)
     found = nodes.inspect(subject.target, servers, order)
     if problems := nodes.problems(found):
         raise VerbError(NOT_SO, "\n  ".join(problems))

@@ -22,6 +22,7 @@ pytestmark = [
     pytest.mark.timeout(900),
 ]
 EXPOSED = {"traffic-readable", "open-to-everybody"}
+EACH_PACKAGE = f"cd {ROOT}; for name in crm messaging agents fencing; do"
 SECURE = ("cluster", "secure")
 IS_ENCRYPTED = {
     "postgresql": "cd /; runuser -u postgres -- psql -tAc 'table pg_stat_wal_receiver' | grep -c sslmode=verify-full",
@@ -64,12 +65,12 @@ def test_a_database_of_the_last_release_becomes_private_with_one_interruption(na
         lab.wait_formed()
         # A daemon gives its steps no PYTHONPATH, and those write the servers' files.
         for node in lab.lab.nodes:
-            sh(lab, node, f"mount --bind {code}/agents {ROOT}/agents")
+            sh(lab, node, f"{EACH_PACKAGE} mount --bind {code}/$name $name; done")
         with pytest.MonkeyPatch.context() as patched:
             patched.setenv("PYTHONPATH", str(code))
             service.set_up(lab)
         for node in lab.lab.nodes:
-            sh(lab, node, f"umount --lazy {ROOT}/agents")
+            sh(lab, node, f"{EACH_PACKAGE} umount --lazy $name; done")
 
     with built(service._replace(set_up=set_up), timers=Timers(1000, 3000, 6000, 20_000), forgets=False) as site:
         lab = site.lab
