@@ -1,8 +1,11 @@
 """Counts the commits per second of SQLite with `crm protect --data`, beside the recipe for DRBD and a local disk.
 
+The encrypted volume is also compared with one on a trusted network. It may be at most a fifth slower.
+
     PYTHONPATH=tests/storage:tests python benchmarks/volume_commits.py [ROUNDS]
 
-As root. All four run in the same two machines, in turn, and on the same kind of device.
+As root. All run in the same two machines, in turn, and on the same kind of device. Debian's User-mode Linux has no
+WireGuard, so wireguard-go stands in there. VIGIL_RIG_EMULATED=1 takes QEMU, whose kernel has the module.
 """
 
 import random
@@ -15,6 +18,7 @@ from rig_stages import booted, clustered, machines
 from volume_service import PATIENT
 
 ROUND_S = 1
+LEAST_SHARE = 0.8
 COMMITS = f"""
 import sqlite3, sys, time
 database = sqlite3.connect(sys.argv[1] + "/bench.db", isolation_level=None)
@@ -24,7 +28,12 @@ while (spent := time.monotonic() - began) < {ROUND_S}:
     count += database.execute("insert into rows values (hex(randomblob(100)))").rowcount
 print(count / spent)
 """
-VOLUMES = {"device": "--data-device n1=/dev/vdc --data-device n2=/dev/vdd", "file": "--data-size 256M"}
+TRUSTED = "--trusted-network 10.77.2.0/24"
+VOLUMES = {
+    "device": f"--data-device n1=/dev/vdc --data-device n2=/dev/vdd {TRUSTED}",
+    "file": f"--data-size 256M {TRUSTED}",
+    "encrypted": "--data-size 256M",
+}
 
 
 def prepare(rig: Rig) -> None:
@@ -49,10 +58,13 @@ def measure(rig: Rig, rounds: int) -> None:
             statistics.median(a / b for a, b in zip(found, rates[peer], strict=True)) for peer in ("recipe", "local")
         )
         print(
-            "{:7} {:6.0f} commits/s, {:.2f} of the recipe, {:.2f} of a local disk".format(
+            "{:9} {:6.0f} commits/s, {:.2f} of the recipe, {:.2f} of a local disk".format(
                 name, statistics.median(found), *ratios
             )
         )
+    low, middle, high = statistics.quantiles(a / b for a, b in zip(rates["encrypted"], rates["file"], strict=True))
+    verdict = "within" if middle >= LEAST_SHARE else "below"
+    print(f"encrypted: {middle:.2f} of the trusted file (quartiles {low:.2f} and {high:.2f}), {verdict} {LEAST_SHARE}")
 
 
 if __name__ == "__main__":

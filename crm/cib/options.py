@@ -28,6 +28,7 @@ from crm.cib.values import (
 )
 
 CHECK_TIMEOUTS: Final = "check-timeouts"
+VOLUME_WAY: Final = "volume-way"
 SETTINGS_TEST: Final = "settings-test"
 
 
@@ -336,6 +337,7 @@ RESOURCE_META: Final = _table(
         "",
         "Places, units and cron files that do not follow the service. `crm protect --leave` writes it.",
     ),
+    Option(VOLUME_WAY, TEXT, "", "How a volume replicates: `tunnel` or `trusted`. It is a note, and changes nothing."),
     Option(
         "failure-expiry",
         one_of("together", "each", ignore_case=True),

@@ -14,13 +14,16 @@ from typing import Final
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
 from agents.common.formats import replication_record
+from crm.cib.options import VOLUME_WAY
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Step
 from crm.health.row import Level
-from crm.policy.model import ClusterState
+from crm.policy.model import ClusterState, Primitive
 from crm.policy.replicas import copies, records
 from crm.policy.replicas.copies import Copies
+from crm.policy.values import truthy
+lazy from agents.services.guests import migration_way
 
 COMMAND: Final = ("crm", "cluster", "secure")
 _EVERYBODY: Final = frozenset(("*", "0.0.0.0/0", "0.0.0.0/0.0.0.0", "::/0", "[::]/0"))
@@ -32,6 +35,8 @@ class Kind(StrEnum):
     DATABASE = "database"
     REDIS = "cache"
     EXPORT = "export"
+    VOLUME = "volume"
+    MACHINE = "machine"
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,4 +98,31 @@ def _exports(state: ClusterState) -> Iterator[Exposure]:
             yield Exposure(Kind.EXPORT, name, Code.OPEN_TO_EVERYBODY, cause)
 
 
-FINDERS: Final[tuple[Callable[[ClusterState], Iterator[Exposure]], ...]] = (_databases, _caches, _exports)
+def _volumes(state: ClusterState) -> Iterator[Exposure]:
+    for each in _own(state, known_agents.VOLUME):
+        if not each.meta.get(VOLUME_WAY):
+            cause = f"{each.config_id} is a volume that replicates in clear text, so others on the network can read it."
+            yield Exposure(Kind.VOLUME, each.config_id, Code.TRAFFIC_READABLE, cause)
+
+
+def _machines(state: ClusterState) -> Iterator[Exposure]:
+    members = [node.name for node in state.nodes if not node.is_remote]
+    for each in _own(state, known_agents.MACHINE) if len(members) > 1 else ():
+        given, name = state.operations.parameters(each, None), each.config_id
+        if truthy(each.meta.get("allow-migrate", "")) and migration_way.is_readable(given, members):
+            cause = f"{name} migrates in clear text, so others on the network can read its memory."
+            yield Exposure(Kind.MACHINE, name, Code.TRAFFIC_READABLE, cause)
+
+
+def _own(state: ClusterState, agent: known_agents.Row) -> list[Primitive]:
+    leaves = (each for top in state.resources for each in top.leaves() if not each.removed)
+    return [each for each in leaves if (each.provider, each.type) == (agent.provider, agent.type)]
+
+
+FINDERS: Final[tuple[Callable[[ClusterState], Iterator[Exposure]], ...]] = (
+    _databases,
+    _caches,
+    _exports,
+    _volumes,
+    _machines,
+)

@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 from rig import Rig, until
+from rig_capture import can_be_read
 from rig_faults import assert_clean, bring_back, cut_power
 from rig_stages import MARKS
 from volume_service import (
@@ -37,10 +38,12 @@ WAY_BACK = (
 
 
 @pytest.mark.workload("DRBD")
+@pytest.mark.needs("tcpdump")
 def test_the_set_up_and_a_power_cut_lose_nothing() -> None:
     with service() as (rig, client):
         assert "n2 has each flushed write" in rig.run("n1", SMALL)
         assert client.server() == "n1"
+        assert not can_be_read(rig, "n1")
         assert_no_start_by_hand(rig, "n2")
         rig.run("n1", "cmp /srv/data.before-vigil.*/sum /srv/data/sum")
         cut_power(rig, "n1")

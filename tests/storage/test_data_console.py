@@ -20,6 +20,9 @@ def protect_in_a_browser(rig: Rig) -> None:
         page.get_by_role("link", name="Protect an application").first.click()
         for label, value in {"Units": "rows", "Address": ADDRESS, "Data": "/srv/data '/srv/more files'"}.items():
             page.get_by_label(label, exact=True).fill(value)
+        page.locator("details.more summary").first.click()
+        # A firewall outside of the machines does not see the TCP connection in a tunnel.
+        page.get_by_label("Trusted network", exact=True).fill("10.77.2.0/24")
         page.get_by_role("button", name="Show the plan").click()
         page.get_by_text("rows will stop while its last changes are copied.").wait_for()
         page.get_by_label("I agree to this").check()

@@ -106,5 +106,5 @@ def assert_no_start_by_hand(rig: Rig, node: str) -> None:
 def assert_plain(rig: Rig, node: str) -> None:
     rig.run(node, "! mountpoint /srv/data && systemctl is-enabled rows")
     left = "find /etc/drbd.d /etc/systemd/system /var/lib/vigil-volumes -name '*rows*' -o -name vigil-data.conf"
-    for found in rig.each(f"{left}; losetup -a; drbdsetup show all"):
+    for found in rig.each(f"{left}; losetup -a; drbdsetup show all; wg show interfaces; ip route | grep 169.254; true"):
         assert all(each.endswith((".img", "/rows.service")) for each in found.splitlines()), found

@@ -56,6 +56,7 @@ class Fitness(WithObstacles):
     `storage`: what is behind each path that the guest writes to: `MISSING`, `LOCAL`, or a text that is equal on hosts
     that share it. `readable`: whether each other path exists. `image` and `processor` must be equal on all hosts.
     `firmware`: like `storage`, for a machine's UEFI settings and TPM. A host that lacks them makes new ones.
+    `addresses`: the host's own, for a trusted network.
     """
 
     immobile: Sequence[str] = ()
@@ -66,6 +67,7 @@ class Fitness(WithObstacles):
     processor: str = ""
     obstacles: Sequence[HostProblem] = ()
     firmware: Mapping[str, str] = frozendict()
+    addresses: Sequence[str] = ()
 
     @property
     def missing_paths(self) -> list[HostProblem]:

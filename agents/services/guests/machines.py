@@ -14,6 +14,7 @@ from xml.etree.ElementTree import Element
 from agents.checks.problem import Cause, HostProblem, Unmet
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
+from agents.runner.host import own_addresses
 from agents.sdk.errors import AgentFailure
 from agents.services.guests import firmware, storage
 from agents.services.guests.definition import Definition, unpack
@@ -63,6 +64,7 @@ def check(order: Order) -> Fitness:
         readable={path: presence.exists(Path(path)) for path, written in paths.items() if not written},
         processor=_processor(host) if passed else "",
         firmware=firmware.state_of(domain),
+        addresses=[str(each.ip) for each in own_addresses()],
     )
 
 

@@ -4,7 +4,6 @@ Theory of operation. Monitor and stop need only the machine's name: no file, no 
 never miss a running machine, and a stopped libvirtd gets no node fenced. The care for the definition never fails them.
 """
 
-import shlex
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager, suppress
@@ -16,7 +15,7 @@ from agents.common.process.waiting import poll
 from agents.sdk import Agent, AgentFailure, State, parameter
 from agents.sdk.agent import cluster_tool, meta
 from agents.sdk.errors import say_reason
-from agents.services.guests import migration
+from agents.services.guests import migration, migration_way
 from agents.services.guests.definition import Definition, unpack
 from agents.services.guests.domain import LOOK_S, Domain, Phase
 from agents.services.guests.programs import ANSWER_S, REMOTE, call, virsh
@@ -53,7 +52,10 @@ class VirtualMachine(Agent):
     definition: str = parameter("Its XML, as from: gzip | base64 -w0", default="", reloadable=True, private=True)
     migration_uri: str = parameter("libvirt on the target. %n is that node's name", default=REMOTE, reloadable=True)
     migration_options: str = parameter(
-        "Options of virsh migrate. %n is the target's name", default="--auto-converge", reloadable=True
+        "Options of virsh migrate. %n is the target's name", default=migration_way.OPTIONS, reloadable=True
+    )
+    trusted_addresses: str = parameter(
+        "NODE=ADDRESS for each node of a network in which migrations need no tunnel", default="", reloadable=True
     )
 
     def validate(self) -> None:
@@ -121,10 +123,12 @@ class VirtualMachine(Agent):
 
     def migrate_to(self) -> None:
         target = meta("migrate_target")
-        uri, options = (each.replace("%n", target) for each in (self.migration_uri, self.migration_options))
+        way = {"migration_options": self.migration_options, "trusted_addresses": self.trusted_addresses}
         try:
-            migration.migrate(self.name, uri, shlex.split(options), self.timeout_s * MIGRATION_SHARE, self._tell)
-        except AgentFailure as failure:
+            options = migration_way.words_for(way, meta("migrate_source"), target)
+            uri = self.migration_uri.replace("%n", target)
+            migration.migrate(self.name, uri, options, self.timeout_s * MIGRATION_SHARE, self._tell)
+        except (AgentFailure, ValueError) as failure:
             raise AgentFailure(f"to {target}: {failure}") from None
         finally:
             self._tell(None)

@@ -7,6 +7,7 @@ settings     the texts for DRBD and systemd
 records      what this node has made for each volume
 host         inspects this node
 ports        tries the replication port
+tunnel       keeps the encrypted way to the peer
 disks        makes and removes the disk below DRBD
 lineage      decides whether a copy that returns may have gone back in time; `arrival` collects its facts
 file_system  checks ext4, and tries a write

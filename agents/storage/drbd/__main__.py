@@ -1,5 +1,6 @@
 """Runs one step: `python -m agents.storage.drbd STEP`. Job and result are JSON on the standard streams."""
 
+import json
 from collections.abc import Callable, Mapping
 from dataclasses import asdict, replace
 from functools import partial
@@ -8,6 +9,7 @@ from typing import Any, Final
 
 from agents.checks.step_program import serve
 from agents.common.linux import durable, presence
+from agents.keeper import links
 from agents.runner.host import StepError, run
 from agents.runner.systemd import guard
 from agents.storage.drbd import (
@@ -22,8 +24,9 @@ from agents.storage.drbd import (
     ports,
     records,
     settings,
+    tunnel,
 )
-from agents.storage.drbd.facts import Order
+from agents.storage.drbd.facts import Order, Volume
 
 Answer = Mapping[str, Any] | None
 
@@ -81,18 +84,33 @@ def _remove(order: Order, *, with_disk: bool) -> None:
 
 
 def _reach(order: Order) -> Answer:
-    return {"reached": ports.reached(order.addresses, order.port)}
+    return {"reached": ports.reached(order.addresses, order.port, is_udp=order.is_udp)}
+
+
+def _make_key(order: Order) -> Answer:
+    disks.announce(volume := _volume_in(order))
+    return {"key": tunnel.make_key(volume)}
+
+
+def _volume_in(order: Order) -> Volume:
+    if order.volume is None:
+        raise ValueError("expected a volume")
+    return order.volume
 
 
 _LOOKS: Final[Mapping[str, Callable[[Order], Answer]]] = {
-    "listen": lambda order: ports.listen(order.addresses, order.port),
+    "listen": lambda order: ports.listen(order.addresses, order.port, is_udp=order.is_udp),
     "reach": _reach,
-    "hang_up": lambda order: ports.hang_up(order.addresses, order.port),
+    "hang_up": lambda order: ports.hang_up(order.addresses, order.port, is_udp=order.is_udp),
+    "knock": lambda order: {"passes": tunnel.passes(_volume_in(order))},
     "measure": lambda order: asdict(maintenance.measure(order.name)),
     "progress": lambda order: asdict(jobs.progress(order.name)),
 }
 _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "cancel": lost_file.drop_unfinished,
+    "make_key": _make_key,
+    "tunnel": lambda order: tunnel.link(_volume_in(order), order.peer_key),
+    "drop_tunnel": lambda order: tunnel.drop_unused(records.need(order.name).volume),
     "join": lambda order: disks.join(records.need(order.name).volume),
     "format": lambda order: disks.make_file_system(records.need(order.name).volume),
     "guard": _guard,
@@ -122,18 +140,20 @@ _JOBS: Final[Mapping[str, Callable[[Order, jobs.Tell], None]]] = {
 }
 
 
+def _read_links(resolved: str) -> links.Hosts:
+    return links.hosts_in(json.loads(Path(resolved).read_bytes()))
+
+
 def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     order = Order.of(job["order"])
     if step == "inspect":
-        return asdict(host.inspect(order, job["commands"]))
+        return asdict(host.inspect(order, job["commands"], _read_links(job["resolved"])))
     if step in _LOOKS:
         return _LOOKS[step](order) or {}
     if step in _JOBS:
         return asdict(jobs.start(order.name, partial(_JOBS[step], order)))
     if step in ("create", "pair"):
-        if order.volume is None:
-            raise ValueError("expected a volume")
-        given = order.volume, job["password"], job["commands"]
+        given = _volume_in(order), job["password"], job["commands"]
         work = partial(disks.create, *given) if step == "create" else lambda _: disks.pair(*given)
         return asdict(jobs.start(order.name, work))
     with jobs.alone(order.name):

@@ -16,7 +16,7 @@ from agents.checks.step_program import serve
 from agents.common.formats.step_values import known
 from agents.common.linux import durable
 from agents.runner.host import StepError, run
-from agents.storage.drbd import disks, file_system, maintenance, records
+from agents.storage.drbd import disks, file_system, maintenance, records, tunnel
 from agents.storage.drbd.facts import Order, Volume
 from agents.storage.drbd.lineage import Disk, Fate, Side
 from agents.storage.drbd.settings import FENCING
@@ -95,6 +95,7 @@ def _look(volume: Volume, _: Job) -> Job:
 
 def _arrive(volume: Volume, job: Job) -> Job:
     """Note the disk with which DRBD is about to start. The note stays until that start has been judged."""
+    tunnel.mend(volume)
     if not maintenance.read_state(volume).resources:
         run("modprobe", "drbd")
         records.RUN.mkdir(0o700, exist_ok=True)
@@ -134,6 +135,11 @@ def _give_way(volume: Volume, fate: Fate) -> None:
         with suppress(StepError):
             run("drbdadm", "disconnect", volume.resource)
         run("drbdadm", "new-current-uuid", device)
+
+
+def _mend(volume: Volume, _: Job) -> Job:
+    tunnel.mend(volume)
+    return {}
 
 
 def _note_peer(volume: Volume, job: Job) -> Job:
@@ -215,6 +221,7 @@ _STEPS: Final[Mapping[str, Callable[[Volume, Job], Job]]] = {
     "meet": _meet,
     "note_peer": _note_peer,
     "prove": _prove,
+    "mend": _mend,
 }
 
 

@@ -20,7 +20,7 @@ from agents.common.linux import durable, presence
 from agents.common.process import programs
 from agents.common.process.waiting import poll
 from agents.runner.host import StepError, run
-from agents.storage.drbd import mounts, records, settings
+from agents.storage.drbd import mounts, records, settings, tunnel
 from agents.storage.drbd.facts import MIB, Room, Volume, clearing
 from agents.storage.drbd.jobs import Tell
 from agents.storage.drbd.records import Record, Stage
@@ -79,12 +79,20 @@ def device_problem(device: str) -> str:
     return f"{device} has data at its start; {remedy}" if any(start) else ""
 
 
-def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
-    """Make the disk with DRBD's metadata, and bring DRBD up."""
+def announce(volume: Volume) -> Record:
+    """Return the record of a volume, which is new if this node has none."""
     record = records.find(volume.name) or Record(volume)
-    if record.volume != volume:
+    if record.volume.id != volume.id:
         raise StepError(f"it has another volume with the name {volume.name}")
     records.save(record)
+    return record
+
+
+def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
+    """Make the disk with DRBD's metadata, and bring DRBD up."""
+    record = announce(volume)
+    if record.volume != volume:
+        raise StepError(f"it has another volume with the name {volume.name}")
     run("modprobe", "drbd")
     _configure(volume, secret, commands)
     if record.stage == Stage.BEGUN:
@@ -106,13 +114,14 @@ def create(volume: Volume, secret: str, commands: str, tell: Tell) -> None:
 
 
 def pair(volume: Volume, secret: str, commands: str) -> None:
-    """Give a volume that exists a new peer."""
+    """Give a volume that exists a new peer, or a new way to its peer. The record says that it is done."""
     record = records.need(volume.name)
-    if replace(record.volume, addresses=volume.addresses, first=volume.first) != volume:
+    if replace(record.volume, addresses=volume.addresses, first=volume.first).with_way_of(volume) != volume:
         raise StepError(f"it has another volume with the name {volume.name}")
-    records.save(replace(record, volume=volume))
     _configure(volume, secret, commands)
     run("drbdadm", "adjust", volume.resource)
+    tunnel.drop_unused(volume)
+    records.save(replace(record, volume=volume))
 
 
 def size_of(disk: str) -> int:
@@ -171,6 +180,7 @@ def remove(record: Record, *, with_disk: bool) -> None:
     if presence.exists(Path(volume.device)) and is_up(volume.resource):
         run("drbdsetup", "down", volume.resource)
     durable.delete(records.resource_file(volume))
+    tunnel.drop_unused(volume)
     if volume.room != Room.DEVICE:
         programs.run(("systemctl", "stop", _unit(volume).name))
         durable.delete(_wanted(volume))

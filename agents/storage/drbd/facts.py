@@ -24,6 +24,13 @@ COMPOSE_UNIT: Final = "compose-project-"
 MIB: Final = 1 << 20
 NAME: Final = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
 DEVICE: Final = re.compile(r"/dev/[A-Za-z0-9_.:+=@/-]+")
+KEY: Final = re.compile(r"[A-Za-z0-9+/]{43}=")
+"""A key of WireGuard."""
+FIRST_PORT: Final = 7789
+_INNER: Final = ipaddress.IPv4Address("169.254.77.0")
+"""The tunnels' addresses follow this one. They are link-local, so no site routes them, and no cloud uses them."""
+_NEWER: Final = ("is_tunnelled", "trusted", "is_udp", "peer_key")
+"""A node of 0.6.0 refuses an order with one of these fields."""
 _SYSTEM: Final = ("/bin", "/boot", "/dev", "/lib", "/proc", "/run", "/sbin", "/sys", HOME)
 _PROGRAMS: Final = ("/opt/vigil", "/usr/bin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/sbin")
 _NODE: Final = ("/etc/corosync", "/etc/tmpfiles.d", "/root/.ssh", "/var/lib/drbd", "/var/lib/rpm", "/var/lib/systemd")
@@ -56,6 +63,10 @@ class Volume:
     size_bytes: int
     first: str = ""
     """The node with DRBD 9's id 0, if that is not the first by name. DRBD keeps a node's id on its disk."""
+    is_tunnelled: bool = False
+    """`addresses` and the UDP port `port` are those of a tunnel, and DRBD uses `inner_addresses`."""
+    trusted: str = ""
+    """The network that the user has named instead of a tunnel. A volume of 0.6.0 has neither."""
 
     def __post_init__(self) -> None:
         # All of them become words in the settings of DRBD and systemd.
@@ -66,6 +77,25 @@ class Volume:
         _expect(all(type(each) is int and each >= 0 for each in (self.minor, self.port, self.size_bytes)), "numbers")
         _expect(len({ipaddress.ip_address(each) for each in self.addresses.values()}) == 2, "two addresses")
         _expect(self.first in ("", *self.addresses), "one of the two nodes as the first")
+        _expect(not self.trusted or str(ipaddress.ip_network(self.trusted)) == self.trusted, "a network")
+
+    @property
+    def way(self) -> str:
+        """Its word for the meta-attribute `volume-way`. "": clear text, although nobody has chosen that."""
+        return "tunnel" if self.is_tunnelled else "trusted" if self.trusted else ""
+
+    @property
+    def interface(self) -> str:
+        return f"vigil{self.minor}"
+
+    @property
+    def inner_addresses(self) -> dict[str, str]:
+        first = _INNER + 2 * (self.port - FIRST_PORT) + 1
+        return {node: str(first + number) for node, number in self.node_ids.items()}
+
+    @property
+    def drbd_addresses(self) -> Mapping[str, str]:
+        return self.inner_addresses if self.is_tunnelled else self.addresses
 
     @property
     def node_ids(self) -> dict[str, int]:
@@ -77,6 +107,9 @@ class Volume:
         (successor,) = (each for each in addresses if each != survivor)
         first = survivor if self.node_ids[survivor] == 0 else successor
         return replace(self, addresses=addresses, first="" if first == min(addresses) else first)
+
+    def with_way_of(self, other: Volume) -> Volume:
+        return replace(self, is_tunnelled=other.is_tunnelled, trusted=other.trusted)
 
     @property
     def resource(self) -> str:
@@ -111,7 +144,8 @@ class Volume:
 class Order:
     """The parameters of a step. `addresses`: where to listen or to connect. `device`: one that the user has named.
 
-    `anew`: look for a new disk, although the node may have one.
+    `anew`: look for a new disk, although the node may have one. `is_udp`: try that protocol instead of TCP.
+    `peer_key`: the public key of the tunnel's other end.
     """
 
     name: str
@@ -123,6 +157,8 @@ class Order:
     volume: Volume | None = None
     size_bytes: int = 0
     anew: bool = False
+    is_udp: bool = False
+    peer_key: str = ""
 
     def __post_init__(self) -> None:
         _expect(NAME.fullmatch(self.name), f"a name such as shop, not {self.name!r}")
@@ -131,6 +167,7 @@ class Order:
         _expect(self.volume is None or self.volume.name == self.name, "one name")
         _expect(type(self.port) is int and 0 <= self.port < 1 << 16, "a port")
         _expect(type(self.size_bytes) is int and self.size_bytes >= 0, "a size")
+        _expect(not self.peer_key or KEY.fullmatch(self.peer_key), "a public key of WireGuard")
         for each in self.addresses:
             ipaddress.ip_address(each)
         for mistake in mistakes(self.folders):
@@ -142,7 +179,10 @@ class Order:
         return any(each.startswith(COMPOSE_UNIT) for each in self.units)
 
     def text(self) -> str:
-        return json.dumps(asdict(self))
+        def without_unused(fields: list[tuple[str, Any]]) -> dict[str, Any]:
+            return {name: value for name, value in fields if value or name not in _NEWER}
+
+        return json.dumps(asdict(self, dict_factory=without_unused))
 
     @classmethod
     def of(cls, text: str) -> Order:
@@ -177,6 +217,8 @@ class Link:
     routed: bool = False
     named: bool = False
     """The name of the node resolves to it."""
+    number: int | None = None
+    """That of the cluster's link which uses it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -211,6 +253,11 @@ class Host:
     """What an earlier call has begun."""
     guarded: bool = False
     """The service needs the volume, so it may have the only current data."""
+    no_tunnel: str = ""
+    """Why it cannot have a tunnel."""
+    has_tunnel: bool = False
+    is_older: bool = False
+    """It runs 0.6.0, which knows neither tunnels nor trusted networks."""
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Host:
@@ -218,6 +265,7 @@ class Host:
             "folders": {path: known(Folder, each) for path, each in answer["folders"].items()},
             "links": [known(Link, each) for each in answer["links"]],
             "volume": answer["volume"] and known(Volume, answer["volume"]),
+            "is_older": "no_tunnel" not in answer,
         }
         found: Host = known(cls, {**answer, **parts})
         return found
@@ -243,6 +291,7 @@ class Gauge:
     """This node's last attempt to mount the volume has ended with errors that need a person."""
     has_lost_file: bool = False
     """Only the loop device still has the disk's file."""
+    bypasses_tunnel: bool = False
 
     @classmethod
     def of(cls, answer: Mapping[str, Any]) -> Gauge:

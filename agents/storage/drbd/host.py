@@ -7,7 +7,7 @@ import pwd
 import re
 import shutil
 import socket
-from collections.abc import Collection, Iterator
+from collections.abc import Collection, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
@@ -21,10 +21,22 @@ from agents.common.net.routed import find_way
 from agents.common.process import programs
 from agents.common.secrecy import covered
 from agents.runner.host import StepError, has_systemd, need, run
-from agents.storage.drbd import copying, disks, handler_proof, lost_file, mounts, owners, ports, records, settings
-from agents.storage.drbd.facts import Folder, Host, Link, Order, Volume
+from agents.storage.drbd import (
+    copying,
+    disks,
+    handler_proof,
+    lost_file,
+    maintenance,
+    mounts,
+    owners,
+    ports,
+    records,
+    settings,
+    tunnel,
+)
+from agents.storage.drbd.facts import FIRST_PORT, Folder, Host, Link, Order, Volume
 
-PORTS: Final = range(7789, 7889)
+PORTS: Final = range(FIRST_PORT, FIRST_PORT + 100)
 COMMANDS: Final = "/run/vigil/commands"
 _PAGE: Final = "crm help guide/data"
 BOOT = Path("/boot")
@@ -45,8 +57,8 @@ _FILE_SYSTEMS: Final = ("ext4", "xfs")
 _HOST_PREFIX: Final = 32
 
 
-def inspect(order: Order, commands: str = COMMANDS) -> Host:
-    """`commands`: the folder in which DRBD's handlers find Vigil's commands."""
+def inspect(order: Order, commands: str = COMMANDS, members: Mapping[str, Mapping[int, str]] = frozendict()) -> Host:
+    """`commands`: the folder in which DRBD's handlers find Vigil's commands. `members`: their addresses, by link."""
     record = records.find(order.name)
     own = record.volume.device if record else ""
     found = Host(
@@ -74,7 +86,9 @@ def inspect(order: Order, commands: str = COMMANDS) -> Host:
         users={each.pw_name: each.pw_uid for each in pwd.getpwall() if not order.is_for_compose},
         groups={each.gr_name: each.gr_gid for each in grp.getgrall() if not order.is_for_compose},
         maps_ids=owners.kernel_is_at_least(5, 12),
-        links=list(_links()),
+        links=list(_links(members.get(found.hostname, {}))),
+        no_tunnel=tunnel.find_lack(next_kernel()),
+        has_tunnel=bool(record and tunnel.exists(record.volume)),
         minors=sorted(set(map(int, minors))),
         ports=[each for each in PORTS if re.search(rf"[: ]{each}\s*;", text) or ports.is_taken(each)],
         volume_groups=groups,
@@ -108,7 +122,8 @@ def lasting(configured: Collection[str], commands: str = COMMANDS) -> Iterator[H
             remedy = f"crm data replace {volume.name} {os.uname().nodename}"
             yield HostProblem(Unmet.PATH_MISSING, cause, "To give it a new copy", remedy, str(path))
         yield from _dangers(volume)
-        for node, address in volume.addresses.items():
+        yield from _of_tunnel(volume) if volume.is_tunnelled else ()
+        for node, address in volume.drbd_addresses.items():
             if ports.is_filtered(address, volume.port):
                 cause = f"a firewall blocks TCP port {volume.port} of {address}, so DRBD may fail to connect again"
                 yield HostProblem(Unmet.HOST_UNFIT, cause, f"Open it on {node}", item=f"port-{volume.port}")
@@ -201,10 +216,21 @@ def _dangers(volume: Volume) -> Iterator[HostProblem]:
         )
 
 
+def _of_tunnel(volume: Volume) -> Iterator[HostProblem]:
+    item = f"tunnel-{volume.name}"
+    if lack := tunnel.find_lack(next_kernel()):
+        yield HostProblem(Unmet.HOST_UNFIT, f"the volume {volume.name} needs its tunnel, but {lack}", item=item)
+    elif fault := tunnel.find_fault(volume, is_needed=bool(maintenance.read_state(volume).resources)):
+        cause = f"the tunnel of the volume {volume.name} is broken: {fault}"
+        repair = command_line(("crm", "data", "repair", volume.name))
+        yield HostProblem(Unmet.NO_NETWORK, cause, "To make it again", repair, item=item)
+
+
 def _fault_of_handlers(volume: Volume) -> str:
     """Return why the kernel would miss the volume's own handlers. For each call, drbdadm reads all its files anew."""
     try:
-        return settings.find_wrong_handler(run("drbdadm", "dump", volume.resource), volume, _is_program)
+        # Only a dry run does without the tunnel's address, which a node gets when DRBD starts.
+        return settings.find_wrong_handler(run("drbdadm", "--dry-run", "dump", volume.resource), volume, _is_program)
     except OSError:  # The lack of drbdadm is a problem of its own.
         return ""
     except StepError as error:
@@ -254,7 +280,8 @@ def _drbd_settings() -> str:
     return re.sub("#.*", "", "\n".join(each.read_text(errors="replace") for each in files if presence.is_file(each)))
 
 
-def _links() -> Iterator[Link]:
+def _links(of_cluster: Mapping[int, str]) -> Iterator[Link]:
+    numbers = {address: number for number, address in of_cluster.items()}
     routes = (each for family in ("-4", "-6") for each in json.loads(run("ip", "-json", family, "route") or "[]"))
     routed, named = {each.get("dev") for each in routes if each.get("dst") == "default"}, set()
     with suppress(OSError):
@@ -263,7 +290,7 @@ def _links() -> Iterator[Link]:
         for each in interface.get("addr_info", ()):
             if each.get("scope") == "global" and not any(map(each.get, ("secondary", "temporary", "tentative"))):
                 address = f"{each['local']}/{_find_prefix(each['local'], each['prefixlen'])}"
-                yield Link(address, interface["ifname"] in routed, each["local"] in named)
+                yield Link(address, interface["ifname"] in routed, each["local"] in named, numbers.get(each["local"]))
 
 
 def _find_prefix(ip: str, own: int) -> str:

@@ -15,7 +15,7 @@ from agents.common.linux import presence
 from agents.common.linux.drbd_events import Events
 from agents.common.process.waiting import wait_until
 from agents.runner.host import StepError, run
-from agents.storage.drbd import content, disks, file_system, lost_file, mounts, records
+from agents.storage.drbd import content, disks, file_system, lost_file, mounts, records, tunnel
 from agents.storage.drbd.facts import Gauge, Order, Room, Volume, with_metadata
 from agents.storage.drbd.jobs import Tell
 
@@ -35,6 +35,7 @@ def measure(name: str) -> Gauge:
         is_damaged=is_damaged,
         has_failed_check=presence.exists(file_system.refusal_file(name)),
         has_lost_file=lost_file.is_lost(volume),
+        bypasses_tunnel=tunnel.is_bypassed(volume),
     )
     if str(root := content.root_of(name)) not in mounts.points(volume.device):
         return found
@@ -79,6 +80,7 @@ def connect(order: Order) -> None:
     records.save(record := records.need(order.name))  # Somebody may have deleted it.
     volume = record.volume
     disks.provide(volume)
+    tunnel.mend(volume)
     run("drbdadm", "adjust", volume.resource)
 
 

@@ -110,6 +110,11 @@ def resource_file(volume: Volume) -> Path:
     return DRBD / f"{volume.resource}.res"
 
 
+def tunnel_file(volume: Volume) -> Path:
+    """Return the file with the private key. It is beside DRBD's secret, and DRBD reads only files named *.res."""
+    return DRBD / f"{volume.resource}.tunnel"
+
+
 def guard_file(unit: str) -> Path:
     return guard.Guards(SYSTEMD).locate(unit, guard.DATA)
 

@@ -1,4 +1,4 @@
-"""The texts that DRBD and systemd get for a volume. This module does no I/O."""
+"""The texts that DRBD, WireGuard and systemd get for a volume. This module does no I/O."""
 
 import re
 from collections.abc import Callable, Sequence
@@ -59,10 +59,20 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
         f"disk {volume.disk};",
     ]
     for node, number in volume.node_ids.items():
-        address = volume.addresses[node]
+        address = volume.drbd_addresses[node]
         place = f"ipv6 [{address}]" if ":" in address else address
         lines.append(f"on {node} {{ {f'node-id {number}; ' if nine else ''}address {place}:{volume.port}; }}")
     return HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
+
+
+def tunnel(volume: Volume, private_key: str, peer: str = "", peer_key: str = "") -> str:
+    """Return the settings of a node's tunnel, in the format of wg(8). Without a peer they only keep the key."""
+    lines = ["[Interface]", f"PrivateKey = {private_key}", f"ListenPort = {volume.port}"]
+    if peer:
+        address = volume.addresses[peer]
+        lines += ["[Peer]", f"PublicKey = {peer_key}", f"AllowedIPs = {volume.inner_addresses[peer]}/32"]
+        lines.append(f"Endpoint = {f'[{address}]' if ':' in address else address}:{volume.port}")
+    return HEAD + "".join(f"{each}\n" for each in lines)
 
 
 def find_wrong_handler(dump: str, volume: Volume, is_program: Callable[[str], bool]) -> str:

@@ -32,7 +32,7 @@ from crm.policy.replicas.drbd_states import Copy, State
 from crm.workflows.steps.table import ARRIVAL, ARRIVAL_STEPS
 
 AGAIN_S: Final = 30
-"""The pause after a comparison that has failed."""
+"""The pause after a comparison that has failed, and between two looks at a tunnel."""
 LOOKS: Final = 3
 """So often a peer may fail to read its disk. It fails for a moment while DRBD attaches that."""
 _AGENT: Final = AgentId.parse(records.DRBD)
@@ -49,6 +49,7 @@ class VolumeGuard:
         self._node = node
         self._tasks = Tasks(node.broken)
         self._proofs: dict[str, asyncio.Task[None]] = {}
+        self._mendings: dict[str, asyncio.Task[None]] = {}
         self._running: set[str] = set()
         """The volumes that have been seen to run since their last start. Only these can leave in good order."""
         node.peers.handler(ARRIVAL.question, self._answer)
@@ -60,8 +61,8 @@ class VolumeGuard:
         """Return why an operation must not run; "" if it may."""
         if not (volume := _volume_of(operation)) or operation.action not in ("start", "stop"):
             return ""
-        if proof := self._proofs.pop(volume, None):
-            proof.cancel()
+        for task in filter(None, (self._proofs.pop(volume, None), self._mendings.pop(volume, None))):
+            task.cancel()
         if operation.action == "start":
             try:
                 await self._judge_start(operation.resource.partition(":")[0], volume)
@@ -78,7 +79,7 @@ class VolumeGuard:
                     await self._ask(self._peer_in(own), "note_peer", volume, fingerprint=own["arrived"])
 
     def on_copy(self, resource: str, device: str, copy: Copy | None) -> None:
-        """Begin the comparison of a doubted or unjudged copy, if DRBD is ready for it."""
+        """Begin the comparison of a doubted or unjudged copy, if DRBD is ready for it. Mend a broken tunnel."""
         if copy is None or not (volume := volume_of(device)):
             return
         self._running.add(volume)
@@ -86,6 +87,9 @@ class VolumeGuard:
         is_connected = copy.state in (State.SYNCHRONOUS, State.RESYNC, State.DIFFERS)
         if is_due and is_connected and (volume not in self._proofs or self._proofs[volume].done()):
             self._proofs[volume] = self._tasks.start(self._prove(resource, volume, copy))
+        is_apart = copy.state in (State.DISCONNECTED, State.SUSPENDED)
+        if is_apart and (volume not in self._mendings or self._mendings[volume].done()):
+            self._mendings[volume] = self._tasks.start(_mend(volume))
 
     async def _judge_start(self, resource: str, volume: str) -> None:
         if not (answer := await _run_here("arrive", volume)):
@@ -186,6 +190,12 @@ class VolumeGuard:
 
 async def _run_here(step: str, volume: str, **values: object) -> Mapping[str, Any]:
     return await run_step(ARRIVAL_STEPS[step], {"name": volume, **values})
+
+
+async def _mend(volume: str) -> None:
+    with suppress(ApiError):  # The node's own check reports a tunnel that stays broken.
+        await _run_here("mend", volume)
+    await asyncio.sleep(AGAIN_S)
 
 
 def _volume_of(operation: Operation) -> str:

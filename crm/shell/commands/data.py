@@ -114,6 +114,7 @@ def _facts(pair: Pair) -> dict[str, Any]:
                 "lag_bytes": copy and copy.lag_bytes,
                 "disk": volume and volume.store,
                 "address": volume and volume.addresses.get(node),
+                "way": volume and (volume.way or "clear-text"),
             }
         )
     return {

@@ -58,8 +58,8 @@ class Command(Request):
 _ORDER: Final = (
     "units --ip --check --no-check --name --node --folder --no-folder --exclude --source --reload-on --reload-with "
     "--vm --live --container --image --publish --volume --env --needs --restart-with --beside --no-needs --leave "
-    "--no-leave --as-proposed --test --data --data-size --data-device --probe-port --dns-name --dns-address --dns-key "
-    "--dns-server --dns-resolver --dns-ttl --dns-command --compose --cron"
+    "--no-leave --as-proposed --test --data --data-size --data-device --trusted-network --probe-port --dns-name "
+    "--dns-address --dns-key --dns-server --dns-resolver --dns-ttl --dns-command --compose --cron"
 )
 """The order in the help and in the forms. An option that is not named here comes after these."""
 _FOUND: Final = {
@@ -85,7 +85,10 @@ def planner(
     if kind not in Kind.SERVICES:
         guest = GuestRequest(MACHINE if command.vm else CONTAINER, command.vm or command.container)
         files = typed if "--folder" in typed else {flag: value for flag, value in typed.items() if flag != "--source"}
-        return partial(adopt.plan, wish=guest.filled(files), data=data)
+        # The trusted network of a machine is for its migrations, and that of a container for its volume.
+        if command.vm:
+            return partial(adopt.plan, wish=guest.filled(files), data=replace(data, trusted=""))
+        return partial(adopt.plan, wish=replace(guest.filled(files), trusted=""), data=data)
     wish = (
         ProtectRequest(command.units or (UNKNOWN_UNIT,), access=AccessRequest(key=dns_key), ids=ids)
         .filled(typed)

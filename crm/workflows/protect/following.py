@@ -255,7 +255,7 @@ def _on_volume(
     mirrored = tuple(each for each in wish.folders.added if each not in folders)
     outer = [each for each in given.folders if not _is_in(each, folders)]
     try:
-        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source)
+        data = DataRequest.of((*outer, *folders), given.size, given.devices, given.source, given.trusted)
         files = _without_idle_source(replace(wish.folders, added=mirrored))
         return adopt.plan(target, configuration, replace(wish, folders=files), data)
     except WizardError as error:

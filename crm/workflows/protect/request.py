@@ -12,6 +12,7 @@ from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.options import Kind, Option, Request
 lazy from agents.common.foreign_text import command_line, written_path
 lazy from agents.common.formats.step_values import UNIT_NAME
+lazy from agents.common.net import trusted
 lazy from agents.common.net.health_check import url_of
 lazy from agents.runner.systemd.units import unit_name
 lazy from agents.services.units.facts import CRON_FILE
@@ -34,6 +35,11 @@ Checks = Annotated[tuple[str, ...] | None, Option(
 Nodes = Annotated[tuple[str, ...], Option(
     "--node NODE", "Use only this node. Repeatable. Default: all.", "Nodes", note="Only these may run it. Default: all",
     key="nodes",
+)]  # fmt: skip
+TrustedNetwork = Annotated[str, Option(
+    "--trusted-network NETWORK", "Send a volume or live migrations unencrypted in it. none: encrypt them again.",
+    "Trusted network", hint="such as 10.0.2.0/24",
+    note="A network that nobody else can read, such as a direct cable. Without one, the data travel encrypted",
 )]  # fmt: skip
 
 
@@ -163,6 +169,15 @@ def read_address_and_checks(ip: str, checks: Checks, problems: list[str]) -> tup
         except ValueError as error:
             problems.append(str(error))
     return ip, None if checks is None else tuple(dict.fromkeys(checks))
+
+
+def read_trusted_network(typed: str, problems: list[str]) -> str:
+    """Return it in its usual form. Add its mistake to `problems`."""
+    try:
+        return trusted.spell(typed)
+    except ValueError as error:
+        problems.append(str(error))
+    return typed
 
 
 def _mistake(unit: str) -> str:

@@ -22,15 +22,18 @@ from crm.cib.records import acceptances
 from crm.config import releases
 from crm.health import exposures
 from crm.health.exposures import Exposure, Kind
+from crm.policy import service_parts
 from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.securing import databases, exports
+from crm.workflows.securing import databases, exports, ways
 from crm.workflows.securing.request import Request, Subject
 
 STEPS: Final[Mapping[Kind, Callable[[Subject], Work]]] = {
     Kind.DATABASE: databases.plan_with_keeper,
     Kind.REDIS: databases.plan_redis,
     Kind.EXPORT: exports.plan,
+    Kind.VOLUME: ways.plan_volume,
+    Kind.MACHINE: ways.plan_machine,
 }
 _NAME: Final = "the cluster"
 
@@ -74,6 +77,7 @@ def _choose(state: ClusterState, names: tuple[str, ...]) -> list[Exposure]:
     found = exposures.find(state)
     if names:
         members = {leaf.config_id for name in names for leaf in find(state, name).leaves()}
+        members.update(service_parts.outside(state.cib, names))  # A volume is beside its service.
         return [each for each in found if each.resource in members]
     accepted = acceptances.read(state.cib, int(time.time()))
     return [each for each in found if each.finding.id not in accepted]

@@ -30,7 +30,10 @@ lazy from crm.api.client import COMMANDS_FOLDER
 
 Values = dict[str, Any]
 Lines = Sequence[str]
-_OF_GUEST: Final = ("name", "definition", "migration_uri", "migration_options", "image", "options", "command")
+_OF_GUEST: Final = (
+    *("name", "definition", "migration_uri", "migration_options", "trusted_addresses"),
+    *("image", "options", "command"),
+)
 
 
 class Member(Protocol):
@@ -168,7 +171,7 @@ class Volume(Order, frozen=True):
 
     @staticmethod
     def job(sent: Values, member: Member) -> Values:
-        return {**sent, "commands": str(member.run_dir / COMMANDS_FOLDER)}
+        return {**sent, "commands": str(member.run_dir / COMMANDS_FOLDER), **_WithSettings.job({}, member)}
 
 
 class _WithSettings(Order, frozen=True):

@@ -48,7 +48,7 @@ VOLUME: Final = Program("agents.storage.drbd", "volume.step")
 COMPOSE: Final = Program("agents.services.compose", "compose.step")
 ARRIVAL: Final = Program("agents.storage.drbd.arrival", "volume.arrival")
 ARRIVAL_STEPS: Final = {
-    **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer")},
+    **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer", "mend")},
     "prove": Step(ARRIVAL, "prove", 30 * DAY_S),
 }
 """The daemons run these by themselves, and no client can ask for them."""
@@ -85,10 +85,13 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
     "folders.inspect": (Step(FOLDERS, "inspect", LOOK_S),),
     "folders.examine": (Step(LEDGER, "examine", 300),),
     "volume.inspect": tuple(
-        Step(VOLUME, name, 600) for name in ("inspect", "measure", "listen", "reach", "hang_up", "progress")
+        Step(VOLUME, name, 600) for name in ("inspect", "measure", "listen", "reach", "hang_up", "knock", "progress")
     ),
     "volume.prepare": (
         Step(VOLUME, "create", HOUR_S, "began to make the volume {name} on {node}"),
+        Step(VOLUME, "make_key", HOUR_S, "gave the tunnel of the volume {name} its key on {node}"),
+        Step(VOLUME, "tunnel", HOUR_S, "opened the tunnel of the volume {name} on {node}"),
+        Step(VOLUME, "drop_tunnel", HOUR_S, "removed an unused tunnel of the volume {name} from {node}"),
         Step(VOLUME, "join", HOUR_S, "connected the volume {name} on {node}"),
         Step(VOLUME, "format", HOUR_S, "gave the volume {name} its file system on {node}"),
         Step(VOLUME, "guard", HOUR_S, "let units start only on the volume {name} on {node}"),
@@ -111,7 +114,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "fsck", HOUR_S, "began to repair the file system of the volume {name} on {node}"),
         Step(VOLUME, "save_file", HOUR_S, "began to save the deleted file of the volume {name} on {node}"),
         Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
-        Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer on {node}"),
+        Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer or way on {node}"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
         Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),
         Step(VOLUME, "destroy", HOUR_S, "removed the unused volume {name} from {node}"),

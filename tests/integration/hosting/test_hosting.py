@@ -218,6 +218,29 @@ def test_a_refused_migration_fails_each_command_and_the_machine_runs_on(hosts: H
     assert (hosts.place("vm"), vm.boots()) == ("n2", ["running"])
 
 
+def shows_memory(hosts: Hosts, node: str) -> bool:
+    """Move the machine to a node. Return whether a capture there has the name of the guest's BIOS."""
+    capture = "systemd-run -q -u capture --service-type=exec tcpdump -Z root -U -B 65536 -i any -w /run/capture"
+    hosts.sh(node, f"rm -f /run/capture; {capture}; until test -e /run/capture; do sleep 0.1; done")
+    hosts.sh(
+        node, f"crm -w resource move vm {node}; systemctl stop capture; test $(stat -c %s /run/capture) -gt 200000"
+    )
+    assert hosts.place("vm") == node
+    return hosts.sh(node, "grep -ac SeaBIOS /run/capture", None) != "0"
+
+
+@pytest.mark.needs("tcpdump")
+def test_the_memory_can_be_read_only_in_a_trusted_network_or_before_the_conversion(hosts: Hosts, vm: Guest) -> None:
+    assert vm.boots() == ["running"] and not shows_memory(hosts, "n2")
+    hosts.sh("n1", "crm -F -w resource param vm delete migration_options")
+    assert "traffic-readable" in hosts.sh("n1", "crm status --json", None)
+    hosts.sh("n1", "crm -F cluster secure")
+    assert not shows_memory(hosts, "n1")
+    hosts.sh("n1", f"crm protect --vm vm --trusted-network {SUBNET}.0/24")
+    assert shows_memory(hosts, "n2")
+    assert "traffic-readable" not in hosts.sh("n1", "crm status --json", None) and vm.boots() == ["running"]
+
+
 def test_a_probe_during_a_migration_by_hand_finds_no_second_copy(hosts: Hosts, vm: Guest) -> None:
     with ThreadPoolExecutor() as threads:
         moved = threads.submit(hosts.sh, "n1", "virsh migrate --live --bandwidth 1 vm qemu+ssh://n2/system")

@@ -238,7 +238,7 @@ def _refuse_volume(wish: ComposeRequest, name: str, lacks: Sequence[str]) -> Non
     """Raise WizardError if the user has typed options of a volume for a project that gets the mirror."""
     if wish.asks_for_volume:
         why = lacks or [f"it is mirrored; to give it a volume, first:  crm unprotect {name}"]
-        raise refusal(name, (*why, "--data, --data-size and --data-device need a volume"))
+        raise refusal(name, (*why, "--data, --data-size, --data-device and --trusted-network need a volume"))
 
 
 def _check_spare(target: Target, order: Order, host: Host, lacks: Sequence[str]) -> int:

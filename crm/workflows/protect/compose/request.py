@@ -36,10 +36,10 @@ class ComposeRequest:
 
     @property
     def asks_for_volume(self) -> bool:
-        return bool(self.data.folders[1:] or self.data.size or self.data.devices)
+        return bool(self.data.folders[1:] or self.data.size or self.data.devices or self.data.trusted)
 
     def with_folders(self, found: list[str], home: str) -> DataRequest:
         """Return the wish for the volume. A further folder of the user may contain some that were found."""
         named = list(dict.fromkeys((*found, *self.data.folders[1:])))
         outer = [each for each in named if set(named).isdisjoint(map(str, PurePosixPath(each).parents))]
-        return DataRequest.of(tuple(outer), self.data.size, self.data.devices, home)
+        return DataRequest.of(tuple(outer), self.data.size, self.data.devices, home, self.data.trusted)

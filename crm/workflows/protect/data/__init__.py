@@ -4,6 +4,8 @@ request         what the user asks for
 resources       finds and writes the resources. They also record how far a move has come
 choices         judges the nodes' answers, and chooses source, room and link
 nodes           lets the nodes run the steps of `agents.storage.drbd`
+ways            tries and opens the way between the nodes: a tunnel, or a trusted network
+rewiring        gives a volume that serves another way
 moving          what both directions share: the stop of the service for the last changes
 service_volume  a service with its volume, and the proof
 adopt           plans `crm protect`

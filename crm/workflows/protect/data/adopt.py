@@ -2,7 +2,7 @@
 
 Theory of operation. The order is:
 
-1. Both nodes make their disks, and DRBD connects. After an error these are removed again.
+1. Both nodes open their tunnel and make their disks, and DRBD connects. After an error these are removed again.
 2. The cluster gets the service as in `crm.workflows.protect.adopt`, with a pin to its node, and runs DRBD.
 3. That node formats the volume, and the cluster mounts it out of the way. The folders are copied onto it.
 4. The service stops. Its units get a guard, which lets them start only on the volume. The copy is completed.
@@ -38,10 +38,10 @@ from crm.policy.forecast import rounds
 from crm.policy.model import ClusterState
 from crm.workflows.driver.plan import Action, Run, Work
 from crm.workflows.protect import adopt, problems
-from crm.workflows.protect.data import adding, choices, moving, nodes, resources
+from crm.workflows.protect.data import adding, choices, moving, nodes, resources, rewiring, ways
 from crm.workflows.protect.data.moving import Move
 from crm.workflows.protect.data.resources import Parts
-from crm.workflows.protect.data.service_volume import ServiceVolume, of_shell, open_link, survey, unable
+from crm.workflows.protect.data.service_volume import ServiceVolume, of_shell, survey, unable
 from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.guests import adopt as guests
 from crm.workflows.protect.guests import hosts as guest_hosts
@@ -77,7 +77,7 @@ class SetUp:
                 if each.room == Room.FILE
                 for why in choices.passed_over(hosts[node], ())
             ),
-            f"DRBD connects {' and '.join(one.addresses.values())} on port {one.port}, with a secret but unencrypted.",
+            ways.described(one),
             f"{move.home} copies {folders} ({size_text(move.size_bytes)}) onto the volume, and keeps the original.",
         ]
         if len(sizes := {each.size_bytes for each in self.volumes.values()}) > 1:
@@ -93,7 +93,7 @@ class SetUp:
         """Change a configuration to what it will be, and its status to what it is before the last transaction."""
         subject, name = self.subject, self.subject.order.name
         resources.begin(cib, name, subject.name, self.move.home, subject.nodes)
-        resources.add_mount(cib, name, self.volumes[self.move.home].device)
+        resources.add_mount(cib, self.volumes[self.move.home])
         parts = resources.of_service(cib, subject.name)
         for drbd in resource_in(cib, parts.clone).iter("primitive") if parts else ():
             score = {"name": f"master-{drbd.get('id')}", "value": "10000", "lifetime": "reboot"}
@@ -106,6 +106,8 @@ class SetUp:
         subject, home, order = self.subject, self.move.home, self.subject.order
         if not self.has_clone:
             secret = secrets.token_hex(24)
+            if self.volumes[home].is_tunnelled:
+                yield replace(ways.opening(self.volumes), undo=self._destroy_fresh, owners=self._owners)
             yield from (self._creating(node, secret) for node in subject.nodes)
             yield Action("Connect DRBD.", lambda run: nodes.change(run.target, home, "join", order), "")
         yield subject.protecting(self._begin)
@@ -125,13 +127,17 @@ class SetUp:
             run.tell(f"Preparing {choices.described(volume)} on {node}.")
             nodes.work(run, node, "create", order, volume.size_bytes, secret)
 
-        def owners(cib: _Element) -> list[str]:
-            parts = resources.of_service(cib, self.subject.name)
-            return [parts.clone] if parts and parts.clone else []
-
         step = "destroy" if node in self.fresh else "cancel"
         text = f"Prepare {choices.described(volume)} on {node}."
-        return Action(text, create, lambda run: nodes.change(run.target, node, step, order), owners)
+        return Action(text, create, lambda run: nodes.change(run.target, node, step, order), self._owners)
+
+    def _destroy_fresh(self, run: Run) -> None:
+        for node in self.fresh:
+            nodes.change(run.target, node, "destroy", Order(self.subject.order.name))
+
+    def _owners(self, cib: _Element) -> list[str]:
+        parts = resources.of_service(cib, self.subject.name)
+        return [parts.clone] if parts and parts.clone else []
 
     def _begin(self, cib: _Element) -> None:
         subject, home = self.subject, self.move.home
@@ -145,7 +151,7 @@ class SetUp:
         service, home, order = self.subject.name, self.move.home, self.subject.order
         moving.await_place(run, service, "clone", home)
         nodes.change(run.target, home, "format", order)
-        edit(run.target, lambda cib: resources.add_mount(cib, order.name, self.volumes[home].device), run.client)
+        edit(run.target, lambda cib: resources.add_mount(cib, self.volumes[home]), run.client)
         moving.await_place(run, service, "mount", home)
 
     def _switch(self, cib: _Element) -> None:
@@ -168,6 +174,8 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest | Gu
         base = guests.plan(target, planned, wish, mounted)
     name, parts = base.name, resources.of_service(configuration.base, base.name)
     if parts is None and not data.folders:
+        if data.trusted:
+            raise refusal(name, ["--trusted-network is for a volume, and it gets none; expected --data FOLDER"])
         return base
     state = state_in(cib)
     members = [node.name for node in state.nodes if not node.is_remote]
@@ -183,15 +191,21 @@ def plan(target: Target, configuration: Configuration, wish: ProtectRequest | Gu
     line = f"{base.line} {command_line(data.words)}".rstrip()
     subject = ServiceVolume(name, base, line, order, pair, found, _running(target, wish, order, found))
     if parts and present and not new:
-        return adding.giving_up(subject, parts)
+        return _with_way(target, configuration.base, adding.giving_up(subject, parts), data)
     if problems := list(dict.fromkeys(_of_cluster(state, subject))):
         raise refusal(name, problems)
     if parts and present:
-        return adding.plan(target, configuration.root, subject, parts, new, cib)
+        work = adding.plan(target, configuration.root, subject, parts, new, cib)
+        return _with_way(target, configuration.base, work, data)
     hosts = {node: nodes.inspect(target, node, replace(order, device=data.device_of(node))) for node in pair}
     made = _decide(target, configuration.root, subject, parts, hosts, data)
     made.assume(configuration.root, state.now)
     return made.work(hosts)
+
+
+def _with_way(target: Target, cib: _Element, work: Work, data: DataRequest) -> Work:
+    """Return the plan for a volume that exists. Its way changes only if the user names one."""
+    return rewiring.plan(target, cib, work.name, data.trusted_network).added_to(work) if data.trusted else work
 
 
 def _meant(cib: _Element, wish: ProtectRequest | GuestRequest) -> list[str]:
@@ -310,6 +324,8 @@ def _volumes(
     problems = [f"{node}: {each}" for node, each in rooms.items() if isinstance(each, str)]
     for node, each in begun.items():
         is_other = each.id != next(iter(begun.values())).id or set(each.addresses) != set(hosts)
+        if data.trusted and each.trusted != data.trusted_network:
+            problems.append(f"{node}: it has begun with another way; finish that first, without --trusted-network")
         if is_other or (data.device_of(node) and hosts[node].device != each.store):
             problems.append(f"{node}: it has begun with {choices.described(each)}; see:  crm help guide/data")
     if problems:
@@ -317,9 +333,11 @@ def _volumes(
     model = next(iter(begun.values()), None)
     if model is None:
         minor, port = choices.numbers(hosts)
-        links = choices.links(hosts, resources.floating(cib))
-        link = open_link(target, subject.name, Order(subject.order.name, port=port), links, list(hosts))
-        model = Volume(subject.order.name, secrets.token_hex(4), minor, port, link, Room.FILE, "", 0)
+        name, trusted = subject.order.name, data.trusted_network
+        links = ways.find_links(subject.name, hosts, resources.floating(cib), trusted)
+        link = ways.open_link(target, subject.name, Order(name, port=port, is_udp=not trusted), links, list(hosts))
+        model = Volume(name, secrets.token_hex(4), minor, port, link, Room.FILE, "", 0)
+        model = replace(model, is_tunnelled=not trusted, trusted=trusted)
     chosen = {node: each for node, each in rooms.items() if not isinstance(each, str)}
     made = {
         node: replace(model, room=kind, place=place, size_bytes=size) for node, (kind, place, size) in chosen.items()

@@ -5,7 +5,8 @@ import itertools
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from agents.storage.drbd.facts import HOME, MIB, Host, Room, Volume
+from agents.common.net.trusted import contains
+from agents.storage.drbd.facts import FIRST_PORT, HOME, MIB, Host, Room, Volume
 from crm.admin.verbs.replicas.replication import size_text
 
 Hosts = Mapping[str, Host]
@@ -14,7 +15,6 @@ GROWTH: Final = 3
 DEFAULT_BYTES: Final = 1024 * MIB
 RESERVE_BYTES: Final = 512 * MIB
 """A file leaves so much of its disk free."""
-FIRST_PORT: Final = 7789
 FIRST_MINOR: Final = 100
 """People number their own devices from 0."""
 _EXTENT: Final = 4 * MIB
@@ -112,24 +112,30 @@ def passed_over(host: Host, foreign: Collection[str]) -> list[str]:
     return [f"the volume group {name} {why}" for name, why in sorted({**host.passed_over, **managed}.items())]
 
 
-def links(hosts: Hosts, floating: Collection[str]) -> list[dict[str, str]]:
+def links(hosts: Hosts, floating: Collection[str], trusted: str = "") -> list[dict[str, str]]:
     """Return the pairs of addresses that may carry the replication, the most direct one first.
 
-    A network without a gateway and without clients is likely a cable between the two.
-    `floating`: the cluster's addresses.
+    Public addresses come last. A network without a gateway and without clients is likely a cable between the two.
+    `floating`: the cluster's addresses. `trusted`: the only network that may be used.
     """
     ranked = []
     for pair in itertools.product(*(each.links for each in hosts.values())):
         one, other = (ipaddress.ip_interface(each.address) for each in pair)
-        is_shared, is_named = one.network == other.network, all(each.named for each in pair)
-        addresses = [str(one.ip), str(other.ip)]
-        if one.version != other.version or one.ip == other.ip or not set(addresses).isdisjoint(floating):
+        link = dict(zip(hosts, (str(one.ip), str(other.ip)), strict=True))
+        if one.version != other.version or one.ip == other.ip or not set(link.values()).isdisjoint(floating):
             continue
+        # The ends of a user's own tunnel often have a /32, and only the cluster's link tells that they belong together.
+        is_shared = one.network == other.network or (pair[0].number is not None and pair[0].number == pair[1].number)
+        is_named = all(each.named for each in pair)
         has_clients = any(ipaddress.ip_address(each) in one.network for each in floating)
-        if is_shared or is_named:
-            rank = (not is_shared, any(each.routed for each in pair), has_clients, is_named, one.version)
-            ranked.append((rank, addresses))
-    return [dict(zip(hosts, addresses, strict=True)) for _, addresses in sorted(ranked)]
+        if all(contains(trusted, each) for each in link.values()) if trusted else is_shared or is_named:
+            is_routed = any(each.routed for each in pair)
+            ranked.append(((is_public(link), not is_shared, is_routed, has_clients, is_named, one.version), link))
+    return [link for _, link in sorted(ranked, key=lambda each: (each[0], *each[1].values()))]
+
+
+def is_public(link: Mapping[str, str]) -> bool:
+    return any(ipaddress.ip_address(each).is_global for each in link.values())
 
 
 def numbers(hosts: Hosts) -> tuple[int, int]:

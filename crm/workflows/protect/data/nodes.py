@@ -2,6 +2,7 @@
 
 from collections.abc import Mapping, Sequence
 from contextlib import ExitStack
+from dataclasses import replace
 from typing import Any
 
 from agents.common.formats.step_values import known
@@ -42,13 +43,15 @@ def work(run: Run, node: str, step: str, order: Order, total_bytes: int, secret:
         raise ApiError(errors.FAILED, f"{node}: {found.error}")
 
 
+def passes_tunnel(target: Target, node: str, order: Order) -> bool:
+    return bool(_look(target, node, "knock", order)["passes"])
+
+
 def open_link(
-    target: Target, name: str, links: Sequence[Mapping[str, str]], port: int, listening: Sequence[str]
+    target: Target, trial: Order, links: Sequence[Mapping[str, str]], listening: Sequence[str]
 ) -> Mapping[str, str] | None:
-    """Return the first of the links on which the peer of each `listening` node reaches its port."""
-    orders = {
-        node: Order(name, addresses=list(dict.fromkeys(each[node] for each in links)), port=port) for node in links[0]
-    }
+    """Return the first of the links on which the peer of each `listening` node reaches the port of `trial`."""
+    orders = {node: replace(trial, addresses=list(dict.fromkeys(each[node] for each in links))) for node in links[0]}
     reached = {}
     with ExitStack() as stack:
         for node in listening:

@@ -19,7 +19,7 @@ from crm.policy.replicas import copies, drbd_bans, drbd_states
 from crm.policy.replicas.drbd_bans import DrbdBan
 from crm.policy.replicas.drbd_states import Copy, State
 from crm.workflows.driver.plan import Action, Report, Run
-from crm.workflows.protect.data import nodes, resources
+from crm.workflows.protect.data import nodes, resources, ways
 from crm.workflows.protect.data.resources import Parts
 from crm.workflows.protect.service import Phase
 from crm.workflows.protect.work import refusal
@@ -142,8 +142,7 @@ class Pair:
 
         if catching_up.wait(apart, CONNECT_S):
             volume = next(each.volume for each in self.gauges.values() if each.volume)
-            ends = " and ".join(volume.addresses.values())
-            raise WizardError(f"DRBD does not connect. Check TCP port {volume.port} between {ends}. See:  crm status")
+            raise WizardError(f"DRBD does not connect. {ways.firewall_advice(volume)} See:  crm status")
 
     def caught_up(self, run: Run) -> Report:
         """Wait for the resync, and tell its progress."""

@@ -4,7 +4,7 @@ Theory of operation. The other node has to serve, with all data. It goes on doin
 
 1. A constraint keeps DRBD off the old and the new node. Its id has that of the new disk.
 2. The old node removes its settings, but keeps the guard if it stays. Its disk stays until a person discards it.
-3. The new node makes its disk, and gets the guard. The serving node gets its address and a new secret.
+3. The new node makes its disk, and gets the guard. The serving node gets its address and key, and a new secret.
 4. The constraint goes, and DRBD copies all blocks.
 
 A repeated command knows the new disk by its id, and goes on with it.
@@ -28,7 +28,7 @@ from crm.admin.verbs.target import Target
 from crm.api.node_names import spelled
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import problems
-from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume
+from crm.workflows.protect.data import choices, moving, nodes, resources, service_volume, ways
 from crm.workflows.protect.data.pair import Pair
 from crm.workflows.wizards.recipes import WizardError
 
@@ -57,13 +57,17 @@ class Replacement:
         yield Action(f"Stop DRBD on {self.old}.", self._stop, stays)
         for node in self.dropped:
             yield pair.changing(f"Remove the volume from {node}.", node, "drop_disk" if node == new else "remove")
+        paired = own.with_nodes(self.volume.addresses, home).with_way_of(self.volume)
+        if paired.is_tunnelled:
+            yield ways.opening({new: self.volume, home: paired})
         yield making(new, "create", self.volume, f"Prepare {choices.described(self.volume)} on {new}.")
         yield pair.changing(f"Let {pair.parts.service} start only on its volume on {new}.", new, "guard", self.order)
-        yield making(home, "pair", own.with_nodes(self.volume.addresses, home), f"Connect {home} with {new}.")
+        yield making(home, "pair", paired, f"Connect {home} with {new}.")
         yield moving.committing(f"Let the cluster use {new}.", self.finish)
 
     def finish(self, cib: _Element) -> None:
         resources.end_replacing(cib, self.pair.parts, self.old, self.new)
+        resources.note_way(cib, self.volume.name, self.volume.way)
 
     def prove(self, run: Run) -> Report:
         parts = self.pair.parts
@@ -128,6 +132,7 @@ def plan(
         (
             *(f"{each} no longer uses {choices.described(part)}." for each, part in dropped.items()),
             f"{new} gives {choices.described(volume)} to the volume, and copies all blocks from {home}.",
+            ways.described(volume),
         ),
         (
             *([f"{volume.place} of {new} will be overwritten."] * is_overwritten),
@@ -167,12 +172,21 @@ def _new_volume(target: Target, cib: _Element, pair: Pair, hosts: Mapping[str, H
         raise pair.refusal(f"{new}: {room}".replace("--data-device", "--device"))
     if not host.volume and (own.minor in host.minors or own.port in host.ports):
         raise pair.refusal(f"{new}: it uses {own.device} or port {own.port} for something else")
-    links = choices.links(hosts, resources.floating(cib))
-    # DRBD may still hold the port of a link that stays.
-    is_known = host.volume is not None and dict(own.addresses) in links
-    link = (
-        own.addresses if is_known else service_volume.open_link(target, pair.parts.service, own, links, listening=[new])
-    )
     kind, place, size = room
-    paired = own.with_nodes(link, next(each for each in link if each != new))
+    paired = _with_new_link(target, cib, pair, hosts, own)
     return replace(paired, id=secrets.token_hex(4), room=kind, place=place, size_bytes=size)
+
+
+def _with_new_link(target: Target, cib: _Element, pair: Pair, hosts: Mapping[str, Host], own: Volume) -> Volume:
+    """Return the survivor's part for the new pair. A node outside of the trusted network gets a tunnel."""
+    (home, new), floating = hosts, resources.floating(cib)
+    if own.trusted and not choices.links(hosts, floating, own.trusted):
+        own = replace(own, is_tunnelled=True, trusted="")
+    if own.way and (lacks := ways.lacks(hosts, own.trusted)):
+        raise pair.refusal(*lacks)
+    links = choices.links(hosts, floating, own.trusted)
+    # DRBD or its tunnel may still hold the port of a link that stays.
+    if hosts[new].volume is not None and dict(own.addresses) in links:
+        return own
+    trial = Order(own.name, port=own.port, is_udp=own.is_tunnelled)
+    return own.with_nodes(ways.open_link(target, pair.parts.service, trial, links, [new]), home)

@@ -8,6 +8,8 @@ lazy from pathlib import PurePosixPath
 
 from crm.workflows.protect.folders.request import SourceNode
 from crm.workflows.protect.options import Kind, Option, Request
+from crm.workflows.protect.request import TrustedNetwork, read_trusted_network
+lazy from agents.common.net.trusted import NONE
 lazy from agents.storage.drbd import facts
 lazy from crm.workflows.wizards.recipes import WizardError
 
@@ -34,6 +36,7 @@ class DataRequest(Request):
         hint="such as /dev/sdb or alpha=/dev/sdb",
     )] = ()  # fmt: skip
     source: SourceNode = ""
+    trusted: TrustedNetwork = ""
 
     def checked(self) -> Self:
         paths = tuple(dict.fromkeys(str(PurePosixPath(each)) for each in self.folders))
@@ -48,9 +51,15 @@ class DataRequest(Request):
             problems.append("--data-device names two devices for a node; expected NODE=DEVICE for each")
         if (size or devices) and not paths:
             problems.append("--data-size and --data-device need --data FOLDER")
+        trusted = read_trusted_network(self.trusted, problems)
         if problems:
             raise WizardError("nothing was changed", problems)
-        return replace(self, folders=paths, devices=devices, source=self.source if paths else "")
+        return replace(self, folders=paths, devices=devices, source=self.source if paths else "", trusted=trusted)
+
+    @property
+    def trusted_network(self) -> str:
+        """The network for clear text; "" for a tunnel."""
+        return "" if self.trusted == NONE else self.trusted
 
     @property
     def size_bytes(self) -> int:

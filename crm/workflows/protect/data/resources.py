@@ -24,6 +24,7 @@ from lxml.etree import _Element
 from agents.common import known_agents
 from agents.common.known_agents import Kind, resource_of
 from agents.runner.systemd.units import unit_name
+from agents.storage.drbd.facts import Volume
 from crm.admin.editing import elements
 from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
@@ -32,6 +33,7 @@ from crm.admin.verbs import generated_settings
 from crm.admin.verbs.lifecycle import resource_in
 from crm.cib import addresses, claims, nvpairs, xml
 from crm.cib.nvpairs import META, PARAMETERS, free_id
+from crm.cib.options import VOLUME_WAY
 from crm.cib.settings import Reader
 from crm.policy.replicas import drbd_bans
 from crm.workflows.protect import resources
@@ -143,8 +145,9 @@ def unpin(cib: _Element, name: str) -> None:
     _delete(cib, name + Phase.FILLING, name + Phase.ADDING, _PRIMARY.format(name))
 
 
-def add_mount(cib: _Element, name: str, device: str) -> None:
+def add_mount(cib: _Element, volume: Volume) -> None:
     """Let the cluster mount the volume, without folders. It can then end a copy before it demotes DRBD."""
+    name, device = volume.name, volume.device
     if name not in _mounts(cib):
         mount, clone = free_id(cib, f"{name}-data"), _clone(cib, name)
         _write(
@@ -155,6 +158,13 @@ def add_mount(cib: _Element, name: str, device: str) -> None:
             f"order {free_id(cib, f'{mount}-after-primary')} Mandatory: {clone}:promote {mount}:start",
         )
         _allow(cib, mount)
+        note_way(cib, name, volume.way)
+
+
+def note_way(cib: _Element, name: str, way: str) -> None:
+    """Tell the health how a volume replicates. Only the nodes have its settings."""
+    if way:
+        nvpairs.put(cib, _mounts(cib)[name], META, VOLUME_WAY, way)
 
 
 def hold(cib: _Element, name: str, service: str, token: str) -> None:

@@ -8,10 +8,9 @@ from typing import Final
 
 from lxml.etree import _Element
 
-from agents.checks.port_probe import opening_commands
 from agents.common.foreign_text import command_line
 from agents.common.ipc.errors import ApiError
-from agents.storage.drbd.facts import Order, Volume
+from agents.storage.drbd.facts import Order
 from crm.admin.verbs.fence import fence_reach
 from crm.admin.verbs.lifecycle import resource_in, settle
 from crm.admin.verbs.replicas import catching_up, replication
@@ -26,7 +25,6 @@ from crm.workflows.protect import nodes as applications
 from crm.workflows.protect.data import nodes, resources
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import Service
-from crm.workflows.protect.work import refusal
 
 OPEN_PORTS_S: Final = 120
 """Time for the service to open its ports again, before the proof asks it."""
@@ -95,7 +93,7 @@ class ServiceVolume:
         remaining = (
             *self._copies(run.target, safe=False),
             *(text for node, answer in tidied.items() for text in _late_changes(node, answer)),
-            "DRBD does not encrypt what it sends, and a mirror is no backup:  crm help guide/data",
+            "A volume is no backup:  crm help guide/backup",
         )
         done = (
             *self._copies(run.target, safe=True),
@@ -165,18 +163,3 @@ def unable(state: ClusterState, names: Sequence[str]) -> Iterator[str]:
             yield f"{node.name} is offline, and both nodes are needed"
         elif node.standby or node.maintenance:
             yield f"{node.name} is in standby or maintenance, and both nodes are needed; see:  crm status"
-
-
-def open_link(
-    target: Target, service: str, model: Volume | Order, links: Sequence[Mapping[str, str]], listening: Sequence[str]
-) -> Mapping[str, str]:
-    """Return the first link on which the port of the `listening` nodes is open. Raise WizardError."""
-    if not links:
-        raise refusal(service, ["its nodes share no network; add their names to /etc/hosts"])
-    if (link := nodes.open_link(target, model.name, links, model.port, listening)) is None:
-        tried = " or ".join(" and ".join(each.values()) for each in links)
-        commands = (f"with {name}:  {line}" for name, line in opening_commands([f"{model.port}/tcp"]).items())
-        raise refusal(
-            service, [f"TCP port {model.port} is closed between {tried}; open it in both firewalls", *commands]
-        )
-    return link

@@ -6,6 +6,7 @@ asks the nodes, and does what is missing.
     request          what the user asks for
     hosts            asks the nodes
     host_comparison  compares their answers
+    ways             chooses the way of live migrations
     resources        finds and writes the resources
     adopt            plans and carries out `crm protect`
     release          plans and carries out `crm unprotect`

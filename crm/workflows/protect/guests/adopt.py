@@ -10,7 +10,7 @@ import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from copy import deepcopy
 from dataclasses import dataclass, replace
-from functools import partial
+from functools import cached_property, partial
 from typing import Final
 
 from lxml.etree import _Element
@@ -36,9 +36,10 @@ from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import final_check, needs, nodes, ports, problems, provider_address
 from crm.workflows.protect.adopt import assume_found
+from crm.workflows.protect.data.resources import floating
 from crm.workflows.protect.folders import adopt as folders
 from crm.workflows.protect.folders.resources import mirror_of
-from crm.workflows.protect.guests import host_comparison, hosts, resources
+from crm.workflows.protect.guests import host_comparison, hosts, resources, ways
 from crm.workflows.protect.guests.resources import Design, Guest
 from crm.workflows.protect.nodes import Survey
 from crm.workflows.protect.service import LEAVING, allowed, constraint, ids, services, staying
@@ -158,6 +159,14 @@ class _Inquiry:
         self.live = live and not self.moving
         self.unshared = host_comparison.unshared(self.hosts, self.moving) if len(meant) > 1 else {}
 
+    @cached_property
+    def way(self) -> dict[str, str]:
+        """The parameters for the way of the migrations. A machine that migrates already keeps its way unasked."""
+        wish = self.wish
+        if not self.live or (self.present and self.present.live and not wish.trusted):
+            return {}
+        return ways.choose(wish.name, self.parameters, wish.trusted, self.hosts, floating(self.state.cib))
+
     def _ambiguities(self) -> Iterator[str]:
         name, agent = self.wish.name, self.wish.agent
         for node in (each for each in self.wish.nodes if each not in self.members):
@@ -188,6 +197,8 @@ class _Inquiry:
         yield from host_comparison.problems(self.hosts, self.moving)
         if wish.agent == MACHINE:
             yield from (f"{text}; expected shared storage" for text in self.unshared.values())
+        if wish.trusted and not self.live:
+            yield "--trusted-network is for live migrations, and it has none"
         if self.live and (found := list(host_comparison.immobile(self.hosts))):
             yield from (*found, "--no-live does without live migration; each move then restarts the machine")
         yield from (f"{node}: {text}" for node in self.hosts for text in self.found.machines[node].address.problems)
@@ -264,7 +275,7 @@ class _Inquiry:
         wish, before = self.wish, self.present.parameters if self.present else {}
         # Remote nodes cannot be inspected.
         only = self.members if not self.present and len(self.members) < len(self.state.nodes) else ()
-        changed = {name: value for name, value in self.parameters.items() if before.get(name) != value}
+        changed = {name: value for name, value in (self.parameters | self.way).items() if before.get(name, "") != value}
         stores = tuple(dict.fromkeys(self.stores.values()))
         hosts, moved = wish.nodes or only, self.found.by_provider
         return Design(wish.agent, wish.name, changed, self.live, wish.ip, hosts, stores, wish.checks, moved)
@@ -304,6 +315,8 @@ def plan(target: Target, configuration: Configuration, wish: GuestRequest, mount
     steps = [f"{reserving} gets the address {wish.ip}."] if reserving else []
     if asked.is_new and asked.home:
         steps.append(f"The cluster takes over {wish.name}, which runs on {asked.home}.")
+    if asked.way:
+        steps.append(ways.described(wish.name, asked.way))
     if taken:
         steps.append(f"libvirt will list {wish.name} only on the node where it runs, and not start it at boot.")
     questions = (

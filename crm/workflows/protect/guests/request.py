@@ -9,7 +9,15 @@ lazy import shlex
 
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.options import Kind, Option, Request
-from crm.workflows.protect.request import Address, Checks, NeedsRequest, Nodes, read_address_and_checks
+from crm.workflows.protect.request import (
+    Address,
+    Checks,
+    NeedsRequest,
+    Nodes,
+    TrustedNetwork,
+    read_address_and_checks,
+    read_trusted_network,
+)
 lazy from agents.services.guests import run_line
 lazy from agents.services.guests.facts import GUEST_NAME, MACHINE
 lazy from crm.workflows.wizards.recipes import WizardError
@@ -52,6 +60,7 @@ class GuestRequest(Request):
     checks: Checks = None
     folders: FolderRequest = field(default_factory=FolderRequest)
     needs: NeedsRequest = field(default_factory=NeedsRequest)
+    trusted: TrustedNetwork = ""
 
     @property
     def options(self) -> list[run_line.Option]:
@@ -69,9 +78,10 @@ class GuestRequest(Request):
         if not GUEST_NAME.fullmatch(self.name):
             problems.append(f"the name is {self.name!r}; expected one of letters, digits and _.+- such as web1")
         ip, checks = read_address_and_checks(self.ip, self.checks, problems)
+        trusted = read_trusted_network(self.trusted, problems)
         if problems:
             raise WizardError("nothing was changed", problems)
-        return replace(self, ip=ip, checks=checks, folders=self.folders.checked())
+        return replace(self, ip=ip, checks=checks, folders=self.folders.checked(), trusted=trusted)
 
     @property
     def again(self) -> str:

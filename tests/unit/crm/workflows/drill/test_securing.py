@@ -31,6 +31,7 @@ clone caches cache meta promotable=true notify=true
 primitive delay ocf:vigil:Replication params resource=cache service=redis {}
 clone delays delay
 """
+MACHINE = "primitive mail ocf:vigil:VirtualMachine params name=mail {} meta allow-migrate={}\n"
 
 
 class Site(Cluster):
@@ -68,6 +69,9 @@ class Site(Cluster):
         (NFS.format("*"), [("export", OPEN)]),
         (NFS.format("0.0.0.0/0"), [("export", OPEN)]),
         (NFS.format("*.example.com"), []),
+        (MACHINE.format("", "true"), [("mail", READABLE)]),
+        (MACHINE.format("", "false"), []),
+        (MACHINE.format('migration_options="--tls"', "true"), []),
     ],
 )
 def test_only_what_nobody_has_chosen_is_exposed(text, expected):
@@ -102,6 +106,12 @@ def test_a_service_that_is_not_ready_holds_up_no_other():
     [failure] = site.plan().perform(site, "crm").failures
     assert failure.startswith("db stays as it is: ") and "caught up" in failure
     assert site.found == [("db", READABLE), ("db", OPEN)]
+
+
+def test_a_machine_gets_the_tunnel_beside_its_own_options():
+    site = Site(MACHINE.format('migration_options="--compressed"', "true"))
+    assert not site.plan().perform(site, "crm").failures and not site.found
+    assert site.load().xpath("//nvpair[@name='migration_options']/@value") == ["--compressed --p2p --tunnelled"]
 
 
 def test_an_accepted_service_is_converted_only_by_its_name():

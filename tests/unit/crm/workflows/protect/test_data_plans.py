@@ -238,7 +238,8 @@ def test_a_third_node_takes_the_place_of_a_lost_one(monkeypatch):
     inject.node_down(cluster.cib, "n1")
     cluster.settle()
     assert crm("--force data replace shop n1 --with n3") == 0
-    assert cluster.steps[:3] == ["create n3", "guard n3", "pair n2"]
+    assert cluster.steps[2:7] == ["tunnel n3", "tunnel n2", "create n3", "guard n3", "pair n2"]
+    assert (cluster.nodes["n2"].peer, cluster.nodes["n3"].peer) == ("n3", "n2")
     assert set(cluster.nodes["n2"].volume.addresses) == set(cluster.where("shop-mirror")) == {"n2", "n3"}
     assert {*cluster.cib.xpath("//rsc_location[@id='shop-nodes']//@value")} == {"n2", "n3"}
 

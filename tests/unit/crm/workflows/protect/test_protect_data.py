@@ -50,6 +50,7 @@ class Node:
     copy: list | None = None
     volume: Volume | None = None
     guarded: bool = False
+    peer: str = ""
     host: dict = field(default_factory=dict)
 
 
@@ -61,6 +62,7 @@ class Cluster:
         self.nodes = {"n1": Node(), "n2": Node([0])}
         self.writes, self.stored, self.sealed = [0], [], False
         self.changes, self.fault, self.at, self.reachable, self.port_open = [], None, 0, True, True
+        self.tunnel_open = True
         for node in NODES:
             inject.node_up(self.cib, node)
             score = {"name": "master-shop-drbd", "value": "10000", "lifetime": "reboot"}
@@ -108,7 +110,7 @@ class Cluster:
             return dict.fromkeys(params["units"].split(), asdict(Belongings(installed=True)))
         if method == "volume.inspect":
             order = Order.of(params["order"])
-            reached = {"reached": order.addresses if self.port_open else []}
+            reached = {"reached": order.addresses if self.port_open else [], "passes": self.tunnel_open}
             return asdict(self.host(params["node"], order)) if params["step"] == "inspect" else reached
         answers = {"membership": {"node": "n1", "members": []}, "status": {"nodes": []}, "wait": {}}
         answers["events.request"] = {}
@@ -124,7 +126,7 @@ class Cluster:
         return replace(found, **node.host)
 
     def change(self, method, params):
-        answer = {**asdict(Progress(ended=True)), "kept": []}
+        answer = {**asdict(Progress(ended=True)), "kept": [], "key": str(params.get("node")).ljust(43, "A") + "="}
         if method == "cib.apply":
             answer = DocumentTarget(self.cib).call(method, **params)
         elif method == "volume.prepare":
@@ -142,7 +144,12 @@ class Cluster:
         if step.endswith(("_in", "_out")):
             assert self.where("shop-data") == [name]
         match step:
+            case "make_key":
+                node.volume = node.volume or order.volume
+            case "tunnel":
+                node.peer = order.peer_key[:2]
             case "create":
+                assert not order.volume.is_tunnelled or node.peer in set(order.volume.addresses) - {name}
                 assert node.volume in (None, order.volume)
                 node.volume = order.volume
             case "guard" | "unguard":
@@ -288,8 +295,27 @@ def test_a_copy_is_not_used_if_the_service_has_run_since(monkeypatch, capsys):
 
 def test_an_error_before_the_cluster_knows_the_volume_leaves_nothing(monkeypatch):
     cluster = Cluster(monkeypatch)
-    assert with_fault(cluster, PROTECT, refusal, 3)
-    assert cluster.changes == ["create", "create", "join", "destroy", "destroy"] and cluster.phase is None
+    assert with_fault(cluster, PROTECT, refusal, 7)
+    assert cluster.changes[4:9] == ["create", "create", "join", "destroy", "destroy"] and cluster.phase is None
+    assert not any(each.volume for each in cluster.nodes.values())
+
+
+def test_a_tunnel_that_lets_nothing_pass_leaves_nothing(monkeypatch, capsys):
+    cluster = Cluster(monkeypatch)
+    cluster.tunnel_open = False
+    assert crm(PROTECT) and "create" not in cluster.changes
+    assert not any(each.volume for each in cluster.nodes.values())
+    assert "ufw allow 7789/udp && ufw allow 7789/tcp" in capsys.readouterr().err
+
+
+def test_a_trusted_network_needs_no_tunnel(monkeypatch, capsys):
+    cluster = Cluster(monkeypatch)
+    cluster.nodes["n1"].host = {"no_tunnel": "it lacks wg"}
+    assert crm(f"{PROTECT} --trusted-network 192.0.2.7/24") == 0 and "tunnel" not in cluster.changes
+    assert {(each.volume.is_tunnelled, each.volume.trusted) for each in cluster.nodes.values()} == {
+        (False, "192.0.2.0/24")
+    }
+    assert "unencrypted, because you trust 192.0.2.0/24" in capsys.readouterr().err
 
 
 @pytest.mark.parametrize(
@@ -306,6 +332,9 @@ def test_an_error_before_the_cluster_knows_the_volume_leaves_nothing(monkeypatch
         ("", {"file_problem": "it is on btrfs"}, "", "btrfs; expected more room, --data-device DEVICE"),
         ("", {"device_problem": "/dev/sdb is in use"}, "--data-device n1=/dev/sdb", "n1: /dev/sdb is in use"),
         ("", {"links": [Link("198.51.100.1/24")]}, "", "share no network"),
+        ("", {"no_tunnel": "it lacks wg"}, "", "--trusted-network NETWORK"),
+        ("", {}, "--trusted-network 10.9.0.0/16", "n1 has 192.0.2.1/24"),
+        ("", {}, "--trusted-network eth1", "expected a network such as"),
         ("", {"guarded": True}, "", "that the configuration does not know"),
         ("", {}, "--data-size 20M", "and the data need 83.9 MB"),
         ("", {}, "--data-size 20", "expected a size such as"),
@@ -329,7 +358,7 @@ def test_a_closed_port_is_refused(monkeypatch, capsys):
     cluster = Cluster(monkeypatch)
     cluster.port_open = False
     assert crm(PROTECT) and not cluster.changes
-    assert "TCP port 7789 is closed between 192.0.2.1 and 192.0.2.2" in capsys.readouterr().err
+    assert "UDP port 7789 is closed between 192.0.2.1 and 192.0.2.2" in capsys.readouterr().err
 
 
 def test_a_preview_shows_the_plan_and_changes_nothing(monkeypatch, capsys):
@@ -337,7 +366,7 @@ def test_a_preview_shows_the_plan_and_changes_nothing(monkeypatch, capsys):
     cluster.nodes["n1"].host = {"volume_groups": {"small": MIB, "vg0": 5000 * MIB}}
     assert crm("--preview protect shop --data /srv/shop/") == 0 and not cluster.changes
     said = "".join(capsys.readouterr())
-    assert "of the volume group vg0" in said and "n2 gives a file of" in said and "unencrypted" in said
+    assert "of the volume group vg0" in said and "n2 gives a file of" in said and "an encrypted tunnel" in said
 
 
 def test_a_third_node_only_votes(monkeypatch):
