@@ -1,13 +1,16 @@
 """`vigild`: starts messaging and crm on this node, restarts them when they die, and ends them in order.
 
 Theory of operation. vigild is small so that it does not fail: standard library, no threads, and no event loop beyond
-one `poll`. It sleeps until a child ends or a signal arrives. A short-lived child (`python -m crm.config`) validates the
-configuration and writes `RUN_DIR/resolved.json`, so neither vigild nor messaging needs the libraries for validation.
-This module avoids pathlib, because that import costs memory on every node.
+one `poll`. It sleeps until a child ends, a signal arrives, or a look at crm is due. A short-lived child (`python -m
+crm.config`) validates the configuration and writes `RUN_DIR/resolved.json`, so neither vigild nor messaging needs the
+libraries for validation. This module avoids pathlib, because that import costs memory on every node.
 
 *A child that dies* is restarted at once, or after growing pauses if it dies right after its start. More than
 `RESTART_LIMIT` restarts within `RESTART_WINDOW_S` show a fault that restarting does not fix. Then vigild kills the
 other child and ends with an error, so that a service manager can start again. Without one, the peers fence this node.
+
+*A crm that hangs* is killed, and so restarted. Otherwise the peers would wait for it in vain, and then fence this node.
+Messaging is left to the peers, which notice its silence sooner.
 
 *When vigild itself is killed*, messaging and crm continue. The next vigild, started by a service manager, finds them
 through `RUN_DIR/messaging.pid` and `crm.pid`. These files have the process id and its start time, so that a reused id
@@ -40,6 +43,7 @@ from agents.common.process import cpu_weight
 from agents.common.process.config_option import config_option
 from agents.common.process.journalstream import is_journal
 from agents.common.process.realtime import PRIORITY, RESTART_PRIORITY, raise_priority
+from agents.common.process.stillness import GLANCE_S, LOOK_S, NO_PROGRESS, Stillness, states_of
 from agents.common.process.waiting import poll
 from crm.config.resolved import Kept, write_file
 from crm.daemon.base.corosync_unit import follow_corosync
@@ -196,6 +200,8 @@ class Supervisor:
         self.stopping = False
         self.failed: Fatal | None = None
         self._messaging_until: float | None = None
+        self._stillness: Stillness | None = None
+        self._look_at = 0.0
         self._wake_read, wake_write = os.pipe2(os.O_CLOEXEC | os.O_NONBLOCK)
         signal.set_wakeup_fd(wake_write, warn_on_full_buffer=False)
         for number in _SIGNALS:
@@ -210,6 +216,7 @@ class Supervisor:
             now = time.monotonic()
             self._start_what_is_due(now)
             self._hurry(now)
+            self._look_at_crm(now)
             if not any(child.running for child in self.children) and (self.stopping or self.failed):
                 break
             self._wait(now)
@@ -226,6 +233,16 @@ class Supervisor:
                 child.start()
                 say(f"started {child.name} (process {child.pid})")
 
+    def _look_at_crm(self, now: float) -> None:
+        if self.stopping or not self.crm.running:  # A crm that is killed in a shutdown is not started again.
+            self._stillness = None
+        elif self._stillness is None or self._stillness.pid != self.crm.pid:
+            self._stillness, self._look_at = Stillness(self.crm.pid), now + GLANCE_S
+        elif now >= self._look_at:
+            self._look_at = now + (LOOK_S if self._stillness.look() else GLANCE_S)
+            if self._stillness.hangs and "D" not in states_of(self.crm.pid):  # A new one would wait for that disk, too.
+                self.crm.kill(signal.SIGKILL)
+
     def _wait(self, now: float) -> None:
         poll = select.poll()
         poll.register(self._wake_read, select.POLLIN)
@@ -237,6 +254,8 @@ class Supervisor:
             times = []
         if self._messaging_until is not None:
             times.append(self._messaging_until)
+        if self._stillness is not None:
+            times.append(self._look_at)
         timeout = None if not times else max(0.0, min(times) - now) * 1000 + 1
         for descriptor, _ in poll.poll(timeout):
             if descriptor == self._wake_read:
@@ -267,6 +286,8 @@ class Supervisor:
             if status < 0
             else f"ended with status {status}"
         )
+        if self._stillness is not None and self._stillness.pid == pid and self._stillness.hangs:
+            what = f"{child.name} (process {pid}) is replaced, because {NO_PROGRESS}"
         if status == EX_CONFIG:
             self._fail(Fatal(f"{what}: it cannot work with this configuration or surroundings", EX_CONFIG))
         elif child is self.crm and (status == 0 or self.stopping):

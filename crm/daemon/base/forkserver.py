@@ -3,7 +3,8 @@
 Theory of operation. This daemon listens on RUN_DIR/warm.sock until a client connects, and passes the socket to a
 process that answers from then on. That process ends soon after the last command, or when its files have changed (an
 upgrade); then this daemon listens again. An idle node has no such process. Commands work without it, only slower: after
-several quick ends this daemon stops listening. A process that shows no progress while a client waits is replaced.
+several failures this daemon stops listening for a while. A process that shows no progress while a client waits is
+replaced.
 """
 
 import asyncio
@@ -18,12 +19,14 @@ from typing import Final
 from agents.common.ipc.socket_names import FORKSERVER_SOCKET
 from agents.common.process import cpu_weight
 from agents.common.process.input_wait import readable
+from agents.common.process.stillness import NO_PROGRESS
 from crm.daemon.base import clock, progress
 
 QUICK_S: Final = 2.0
 """Time in seconds; a process that ends sooner has failed."""
 FAILURES: Final = 5
-"""Number of consecutive quick ends after which there is no further attempt."""
+"""Number of consecutive failures after which there is no attempt for `RETRY_S`."""
+RETRY_S: Final = 60.0
 BACKLOG: Final = 64
 
 _log = logging.getLogger("vigil.warm")
@@ -32,21 +35,27 @@ _log = logging.getLogger("vigil.warm")
 async def serve(run_dir: Path, on_replaced: progress.Replaced) -> None:
     """Start a process for commands whenever a client connects."""
     path = run_dir / FORKSERVER_SOCKET
-    try:
-        listener = _listen(path)
-    except OSError as error:
-        _log.warning("commands start slowly, since %s cannot be made: %s", path, error)
-        return
+    while True:
+        try:
+            listener = _listen(path)
+        except OSError as error:
+            _log.warning("commands start slowly, since %s cannot be made: %s", path, error)
+            return
+        await _serve_until_it_fails(listener, on_replaced)
+        path.unlink(missing_ok=True)
+        _log.warning("commands start slowly: the process that starts them has failed %d times", FAILURES)
+        await asyncio.sleep(RETRY_S)
+
+
+async def _serve_until_it_fails(listener: socket.socket, on_replaced: progress.Replaced) -> None:
     loop = asyncio.get_running_loop()
     failures = 0
     with listener:
         while failures < FAILURES:
             await _readable(listener.fileno())
             began = loop.time()
-            await _run(listener, on_replaced)
-            failures = failures + 1 if loop.time() - began < QUICK_S else 0
-    path.unlink(missing_ok=True)
-    _log.warning("commands start slowly: the process that starts them has ended %d times at once", FAILURES)
+            code = await _run(listener, on_replaced)  # On a busy machine, even a failed import is not quick.
+            failures = failures + 1 if code > 0 or loop.time() - began < QUICK_S else 0
 
 
 def _listen(path: Path) -> socket.socket:
@@ -62,8 +71,8 @@ def _listen(path: Path) -> socket.socket:
     return listener
 
 
-async def _run(listener: socket.socket, on_replaced: progress.Replaced) -> None:
-    """Start the process, and return when it has ended."""
+async def _run(listener: socket.socket, on_replaced: progress.Replaced) -> int:
+    """Start the process, and return its exit code when it has ended."""
     alive, theirs = os.pipe()  # the process holds the other end, so its end can be noticed without a timer
     try:
         command = (sys.executable, "-m", "crm.shell.forkserver.process", str(listener.fileno()), str(theirs))
@@ -82,7 +91,8 @@ async def _run(listener: socket.socket, on_replaced: progress.Replaced) -> None:
         os.close(alive)
         with contextlib.suppress(ProcessLookupError):
             process.kill()
-        await process.wait()
+        code = await process.wait()
+    return code
 
 
 async def _end_if_it_hangs(
@@ -93,7 +103,7 @@ async def _end_if_it_hangs(
         await clock.until_tick(progress.WATCH_MS)
     with contextlib.suppress(ProcessLookupError):
         process.kill()
-        on_replaced("the warm process", progress.NO_PROGRESS)
+        on_replaced("the warm process", NO_PROGRESS)
 
 
 async def _readable(descriptor: int) -> None:

@@ -1,8 +1,4 @@
-"""Tells a helper process that hangs from one that is slow. This is the one rule for all of them.
-
-Theory of operation. A process shows progress while one of its threads uses the processor or waits for it. Reading pages
-from the disk uses the processor, too. So a busy machine replaces no healthy helper. Looks are counted, and not seconds,
-because a machine that was frozen has stopped the daemon, too.
+"""Watches the crm's helpers for progress, by the rule in `agents.common.process.stillness`.
 
 The policy worker and the warm process have to show progress while a request waits. A process with a pulse
 (`agents.common.process.pulse`) always has to.
@@ -11,21 +7,16 @@ The policy worker and the warm process have to show progress while a request wai
 import asyncio
 import os
 import signal
-import time
 from collections.abc import Callable, Coroutine
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
-from agents.common.linux.process_start import fields_of
 from agents.common.process import pulse
+from agents.common.process.stillness import GLANCE_S, LOOK_S, NO_PROGRESS, Stillness
 from crm.daemon.base import clock
 
-LOOK_S: Final = 0.5
-STILL_LOOKS: Final = 6
-WATCH_MS: Final = 2000
-"""Time between two glances at helpers that nobody waits for. It is longer than a beat of their pulse."""
-NO_PROGRESS: Final = f"it has shown no progress for {LOOK_S * STILL_LOOKS:g} s"
+WATCH_MS: Final = int(GLANCE_S * 1000)
 
 Replaced = Callable[[str, str], object]
 """Callback with the name of a helper, and why it is replaced."""
@@ -37,11 +28,10 @@ class HangError(Exception):
 
 async def hangs(pid: int) -> bool:
     """Return whether a process hangs. Its first progress ends the wait, and so does its end."""
-    used_ns = _used_ns(pid)
-    for _ in range(STILL_LOOKS):
+    stillness = Stillness(pid)
+    while not stillness.hangs:
         await asyncio.sleep(LOOK_S)
-        # In this order, a thread that gets the processor between the two questions is seen by one of them.
-        if used_ns is None or _wants_processor(pid) or _used_ns(pid) != used_ns:
+        if not stillness.look():
             return False
     return True
 
@@ -62,20 +52,18 @@ async def unless_it_hangs[T](pid: int, work: Coroutine[None, None, T]) -> T:
 
 async def watch_pulses(run_dir: Path, on_replaced: Replaced) -> None:
     """Kill each process whose pulse has stopped. Whoever has started it sees its end, and starts another one."""
-    before: dict[Path, int | None] = {}
+    watched: dict[Path, Stillness] = {}
     killed: set[Path] = set()
-
     while True:
         await clock.until_tick(WATCH_MS)
-        notes = pulse.list_living(run_dir)
-        killed &= set(notes.values())
-        used = {note: _used_ns(pid) for pid, note in notes.items() if note not in killed}
-        still = [(pid, note) for pid, note in notes.items() if note in used and used[note] == before.get(note)]
-        for (pid, note), is_hung in zip(still, await asyncio.gather(*(hangs(pid) for pid, _ in still)), strict=True):
-            if is_hung and (name := _kill(pid, note)):
+        notes = {note: pid for pid, note in pulse.list_living(run_dir).items()}
+        killed &= notes.keys()
+        still = [note for note, each in watched.items() if note in notes and note not in killed and each.look()]
+        for note, is_hung in zip(still, await asyncio.gather(*(hangs(notes[each]) for each in still)), strict=True):
+            if is_hung and (name := _kill(notes[note], note)):
                 killed.add(note)  # It ends only when it no longer waits for a disk.
                 on_replaced(name, NO_PROGRESS)
-        before = used
+        watched = {note: watched.get(note) or Stillness(pid) for note, pid in notes.items()}
 
 
 def _kill(pid: int, note: Path) -> str:
@@ -91,17 +79,3 @@ def _kill(pid: int, note: Path) -> str:
 async def _until_it_hangs(pid: int) -> None:
     while not await hangs(pid):
         pass
-
-
-def _used_ns(pid: int) -> int | None:
-    """Return the processor time of all threads of a process; None if it is gone."""
-    try:
-        return time.clock_gettime_ns(~pid << 3 | 2)  # This is the clock that clock_getcpuclockid(3) returns on Linux.
-    except OSError:
-        return None
-
-
-def _wants_processor(pid: int) -> bool:
-    with suppress(OSError):
-        return any(fields_of(int(each.name))[:1] == ["R"] for each in Path(f"/proc/{pid}/task").iterdir())
-    return False

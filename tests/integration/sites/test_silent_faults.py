@@ -126,7 +126,7 @@ def test_a_fault_in_an_own_process_is_repaired_or_told(sites, workload, part, tr
     witness, (damage, repair) = hosts.other(node), part.damage()
     assert site.soon(lambda: find(site, node, part))
     pid, told = find(site, node, part), len(replaced_helpers(site, node))
-    is_fenced = part.is_vital and trouble is not Trouble.KILLED
+    is_fenced = trouble in part.fenced_if
 
     def after(what, condition):
         assert site.soon(condition), f"never {what}: {site.problems(witness)}"
@@ -147,7 +147,7 @@ def test_a_fault_in_an_own_process_is_repaired_or_told(sites, workload, part, tr
         after("fenced", lambda: not hosts.pids_of(node))
     if trouble is Trouble.UNABLE:
         after("reported", lambda: not part.unable or site.reported(witness, part.unable))
-    elif not is_fenced and (part.told or trouble is Trouble.KILLED):
+    elif not is_fenced and (part.is_replaced_if_hung or trouble is Trouble.KILLED):
         after("replaced", lambda: find(site, node, part) not in (None, pid))
     if part.is_keeper:
         hosts.wait_idle(witness)  # A recovery may have only begun.

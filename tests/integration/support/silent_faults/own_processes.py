@@ -25,8 +25,8 @@ class Part:
     """A pattern for the finding while it cannot start."""
     told: str = ""
     """Its name in the event `helper_replaced`."""
-    is_vital: bool = False
-    """Whether a node without it is fenced."""
+    fenced_if: tuple[Trouble, ...] = ()
+    is_replaced_if_hung: bool = True
     is_keeper: bool = False
 
     def damage(self) -> tuple[str, str]:
@@ -45,9 +45,9 @@ PARTS: dict[Workload, tuple[Part, ...]] = {
         Part("worker", "vigil-policy", "crm/daemon/scheduler/worker.py", "daemon-down.*worker", "the policy worker"),
         Part("warm", "vigil-warm", "crm/shell/forkserver/process.py", told="the warm process"),
         Part("observer", "units.writes", "agents/services/units/writes/observer.py", "cannot start", "the observer"),
-        Part("vigild", "vigild", "crm/daemon/supervisor.py", "daemon-down"),
-        Part("crm", "vigil-crm", "crm/daemon/main.py", "node-", is_vital=True),
-        Part("messaging", "-m messaging", "messaging/__main__.py", "node-", is_vital=True),
+        Part("vigild", "vigild", "crm/daemon/supervisor.py", "daemon-down", is_replaced_if_hung=False),
+        Part("crm", "vigil-crm", "crm/daemon/main.py", "node-", fenced_if=(Trouble.UNABLE,)),
+        Part("messaging", "-m messaging", "messaging/__main__.py", "node-", fenced_if=(Trouble.HUNG, Trouble.UNABLE)),
     ),
     workloads.FOLDER: (keeper("storage.mirror"),),
     workloads.POSTGRESQL: (keeper("databases.postgresql"),),

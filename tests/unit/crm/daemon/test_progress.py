@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 
-from agents.common.process import pulse
+from agents.common.process import pulse, stillness
 from crm.daemon.base import progress
 
 WAITS = "import sys; print(flush=True); sys.stdin.read()"
@@ -38,7 +38,7 @@ def test_only_the_helper_whose_pulse_has_stopped_is_killed_and_told(tmp_path):
 
     with helper(BEATS, tmp_path, "the patient one") as patient, helper(BEATS, tmp_path, "the hung one") as hung:
         hung.send_signal(signal.SIGSTOP)
-        assert asyncio.run(first_report()) == (("the hung one", progress.NO_PROGRESS), True)
+        assert asyncio.run(first_report()) == (("the hung one", stillness.NO_PROGRESS), True)
         assert (hung.wait(), patient.poll()) == (-signal.SIGKILL, None)
         assert list(pulse.list_living(tmp_path)) == [patient.pid]
         assert len(list((tmp_path / "pulses").iterdir())) == 1
