@@ -54,6 +54,8 @@ def machine(check: Check) -> Result:
         result,
         obstacles=(*result.obstacles, *obstacles),
         written=_local_firmware(check, found),
+        # The definition names all places at once. Without an answer, the places of the last check still count.
+        observed_s=0 if check.given["active"] and (found.firmware or not found.obstacles) else None,
         shared=shared | ({"the processor": found.processor} if live else {}),
         stamps={**result.stamps, **stamps("/etc/libvirt/qemu/autostart", "/etc/libvirt/qemu/networks/autostart")},
     )

@@ -7,7 +7,7 @@
 The node that runs the unit writes it (`crm.daemon.observers.local_data`), and the policy engine acts on it. It is
 part of the configuration, because it has to outlast its node and a stop of the whole cluster. No file and no rollback
 changes a set with such an id (`crm.cib.ownership`). The unit is the key, so the record also outlasts a rename.
-A container of `ocf:vigil:Container` counts as the unit NAME.container.
+A container of `ocf:vigil:Container` counts as the unit NAME.container, and a virtual machine as NAME.machine.
 """
 
 import hashlib
@@ -26,6 +26,8 @@ from crm.cib.settings import Reader
 lazy from agents.runner.systemd.units import unit_name
 
 PREFIX: Final = "local-data-"
+GUESTS: Final = {"container": known_agents.CONTAINER, "machine": known_agents.MACHINE}
+"""The agents whose data are recorded, by the topic of their check."""
 _SET: Final = PROPERTY_SET.format("local-data")
 _PLACE: Final = f"configuration/crm_config/{nvpairs.OPTIONS}[@id='{_SET}']"
 
@@ -41,12 +43,12 @@ def key_of(settings: Reader, primitive: _Element) -> str:
     """Return the unit under which a primitive's data are recorded; "" if they are not."""
     if (agent := settings.definition(primitive)).get("class") == "systemd":
         return unit_name(agent.get("type", ""))
-    is_container = claims.uses(settings, primitive, known_agents.CONTAINER)
-    return key_of_container(settings.parameter(primitive, "name").text) if is_container else ""
+    kind = next((kind for kind, row in GUESTS.items() if claims.uses(settings, primitive, row)), "")
+    return key_of_guest(kind, settings.parameter(primitive, "name").text) if kind else ""
 
 
-def key_of_container(name: str) -> str:
-    return f"{name}.container"
+def key_of_guest(kind: str, name: str) -> str:
+    return f"{name}.{kind}"
 
 
 def read(document: _Element) -> dict[str, LocalData]:

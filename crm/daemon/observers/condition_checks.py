@@ -89,7 +89,7 @@ class ConditionChecks:
         self._units: dict[str, Entry] = {}
         """The checks whose writes are observed, by unit."""
         self._recorded: dict[str, Entry] = {}
-        """Those and the checks of containers, by the key of their record."""
+        """Those and the checks of containers and virtual machines, by the key of their record."""
         self._is_to_store = False
         self._lanes: dict[str, asyncio.Task[None]] = {}
         self._basis: tuple[object, ...] = ()

@@ -47,8 +47,8 @@ def key_of(check: Check) -> str:
     """Return the unit under which the places of a check are recorded; "" if they are not."""
     if check.given.get("cloned"):
         return ""
-    if check.kind == Topic.CONTAINER:
-        return local_data.key_of_container(check.given["parameters"]["name"])
+    if check.kind in local_data.GUESTS:
+        return local_data.key_of_guest(check.kind, check.given["parameters"]["name"])
     return str(check.given["unit"]) if check.kind == Topic.UNIT else ""
 
 
@@ -96,7 +96,7 @@ class LocalDataRecords:
             is_last = running == {self._me} or (stored is not None and stored.node == self._me)
         if not (is_last and entry.is_checked):
             return stored
-        is_blind = entry.check.kind == Topic.CONTAINER and entry.result.observed_s is None
+        is_blind = entry.check.kind in local_data.GUESTS and entry.result.observed_s is None
         unseen = stored.places if stored and stored.node == self._me and is_blind else ()
         places = self._undecided(entry.check.subject, {*certain_places(entry.result), *unseen})
         return LocalData(self._me, places) if places else None

@@ -7,7 +7,6 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common.ipc.errors import ApiError
-from agents.common.known_agents import CONTAINER
 from crm.admin.commands.costs import Cost, Kind
 from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.verbs.resources import state_in
@@ -24,7 +23,8 @@ MAX_NAMED: Final = 6
 
 def has_writers(cib: _Element) -> bool:
     """Return whether any resource may have data on one node. This needs no reading of the state."""
-    return bool(cib.xpath("configuration/resources//*[@class='systemd' or @type=$kind]", kind=CONTAINER.type))
+    guests = " or ".join(f"@type='{row.type}'" for row in local_data.GUESTS.values())
+    return bool(cib.xpath(f"configuration/resources//*[@class='systemd' or {guests}]"))
 
 
 def without_holds(cib: _Element) -> _Element:
@@ -54,7 +54,7 @@ def of_steps(cib: _Element, steps: Iterable[Step], cluster: Target) -> Iterator[
     if not origins:
         return
     state = state_in(cib)
-    if not (units := left_behind.units_among(state, origins)):
+    if not (units := left_behind.held_among(state, origins)):
         return
     nodes = sorted({origins[each] for each in units})
     try:

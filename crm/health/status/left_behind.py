@@ -13,6 +13,7 @@ from agents.checks.check import OF_WRITERS
 from agents.checks.problem import Unmet
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.common.known_agents import MACHINE
 from crm.admin.verbs.target import Target
 from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances
@@ -50,7 +51,7 @@ class Writes:
     ) -> None:
         self._state = state
         self._all = results = results or Results(state, about)
-        self._units = units_among(state, names)
+        self._held, self._units = held_among(state, names), units_among(state, names)
         self._enough_s = min((Reader.agreed(state.cib).option("spare-check-interval").ms or 0) // 1000, ENOUGH_S)
         self.results = {
             each: results.of(each) for each in results.checks if each.kind in OF_WRITERS and each.subject in self._units
@@ -61,8 +62,8 @@ class Writes:
         accepted = acceptances.read(self._state.cib, self._state.now)
         return [
             (each, each.is_accepted or conditions.of_resource(each).id in accepted)
-            for each in (self._all.with_accepted() if self.results else ())
-            if each.check.subject in self._units and each.obstacle.code in (*_STAY, Unmet.UNOBSERVED)
+            for each in (self._all.with_accepted() if self._held else ())
+            if each.check.subject in self._held and each.obstacle.code in (*_STAY, Unmet.UNOBSERVED)
         ]
 
     @property
@@ -108,12 +109,19 @@ class Writes:
         return f"Vigil has observed its writes on {node} for only {conditions.age_text(time_s)}."
 
     def _nodes_with(self, path: str, reporter: str) -> tuple[str, ...]:
-        nodes = (each.node for each, found in self.results.items() if path in found.written)
+        own = (each for each in self._all.checks if each.subject in self._held)
+        nodes = (each.node for each in own if path in self._all.of(each).written)
         return tuple(sorted({*nodes, reporter} - {""}))
 
 
 def units_among(state: ClusterState, names: Collection[str]) -> list[str]:
-    """Return those primitives whose writes are observed. Each copy of a clone has its own state."""
+    """Return those primitives whose writes are observed. The definition of a virtual machine names all its places."""
+    machines = {each.id for each in state.all_resources if isinstance(each, Primitive) and each.type == MACHINE.type}
+    return [each for each in held_among(state, names) if each not in machines]
+
+
+def held_among(state: ClusterState, names: Collection[str]) -> list[str]:
+    """Return those primitives that can have data on one node. Each copy of a clone has its own state."""
     leaves = (each for each in state.all_resources if isinstance(each, Primitive) and each.id in names)
     return [each.id for each in leaves if held_back.can_be_held(each)]
 

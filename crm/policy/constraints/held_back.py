@@ -5,13 +5,17 @@ all other nodes, until a person has given it up. The engine reads that decision 
 then. The mirror of the service is not promoted elsewhere, either. Its last files would be set aside for nothing.
 
 A hold stops nothing. If the unit runs on another node already, the record is outdated, and that node will replace it.
+
+A remote node makes no checks, so it would store no places. Therefore a service of `crm protect` does not go there,
+unless a person has accepted the condition `unobserved` for it.
 """
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, replace
 from typing import Final
 
-from agents.common.known_agents import CONTAINER
+from agents.checks.problem import Unmet, names_in
+from crm.cib import protected_units
 from crm.cib.records import acceptances, left_out, local_data
 from crm.cib.settings import Reader
 from crm.policy.constraints.model import Location, Locations
@@ -20,6 +24,7 @@ lazy from crm.policy.reasons.words import listed
 lazy from crm.policy.replicas import copies, folders, records
 
 CAUSE: Final = "local-data"
+UNOBSERVED: Final = f"a remote node cannot tell what it writes, and it lacks accepted-conditions={Unmet.UNOBSERVED}"
 WAITS: Final = "waits"
 """The condition of the finding about a service that is down for a hold."""
 MAX_NAMED: Final = 4
@@ -45,8 +50,8 @@ class Hold:
 
 def can_be_held(leaf: Primitive) -> bool:
     """Return whether the nodes look for the data of a primitive. Each copy of a clone has its own data."""
-    is_container = (leaf.provider, leaf.type) == (CONTAINER.provider, CONTAINER.type)
-    is_known = (leaf.standard == "systemd" or is_container) and not leaf.removed
+    is_guest = any((leaf.provider, leaf.type) == (row.provider, row.type) for row in local_data.GUESTS.values())
+    is_known = (leaf.standard == "systemd" or is_guest) and not leaf.removed
     return is_known and leaf.outermost.xml.tag in ("primitive", "group")
 
 
@@ -67,8 +72,8 @@ def lift(state: ClusterState, holds: Iterable[Hold]) -> None:
 
 
 def with_holds(state: ClusterState, locations: Locations) -> Locations:
-    """Return the locations with the bans for the data that only one node has."""
-    bans = [ban for hold in read(state) for ban in _bans(state, hold)]
+    """Return the locations with the bans for the data that only one node has, or could have unnoticed."""
+    bans = [*(ban for hold in read(state) for ban in _bans(state, hold)), *_bans_of_remote_nodes(state)]
     return replace(locations, records=[*locations.records, *bans]) if bans else locations
 
 
@@ -86,6 +91,18 @@ def _bans(state: ClusterState, hold: Hold) -> Iterator[Location]:
         is_own = data.agent == records.FOLDERS and folders.service_of(state.cib, data.clone.id) == service.id
         if is_own and all(node not in scores for node in data.primaries):
             yield Location(data.clone, scores, cause, Role.PROMOTED)
+
+
+def _bans_of_remote_nodes(state: ClusterState) -> Iterator[Location]:
+    remote, settings = [node for node in state.nodes if node.is_remote], Reader(state.cib)
+    leaves = (each for each in (state.all_resources if remote else ()) if isinstance(each, Primitive))
+    for leaf in filter(can_be_held, leaves):
+        is_by_hand = leaf.standard == "systemd" and not protected_units.is_protected(settings, leaf.xml)
+        if not (is_by_hand or Unmet.UNOBSERVED in names_in(leaf.meta.get("accepted-conditions", ""))):
+            used = {node for each in leaf.outermost.leaves() for node in each.active_nodes}
+            scores = {node: -INFINITY for node in remote if node not in used}
+            cause = Cause(CAUSE, leaf.id, UNOBSERVED)
+            yield from (Location(each, scores, cause) for each in dict.fromkeys((leaf, leaf.outermost)))
 
 
 def _runs_only_elsewhere(rsc: Resource, node: str) -> bool:

@@ -1,15 +1,29 @@
 """Where a machine keeps its UEFI settings and its TPM, and what the status makes of that."""
 
+import asyncio
+from dataclasses import replace
+from types import SimpleNamespace
 from xml.etree import ElementTree
 
 import pytest
 from test_condition_findings import NOW, cluster, overview
+from test_held_back import Member, findings, settled
 
 from agents.checks.check import Check, Topic
+from agents.checks.problem import HostProblem, Unmet
 from agents.services.guests import checks, firmware, machines, storage
 from agents.services.guests.facts import LOCAL, Fitness
+from crm.admin.commands.costs import Kind
+from crm.admin.commands.findings import Accept
+from crm.admin.commands.nodes import Leave
+from crm.admin.commands.resources import Move
+from crm.admin.verbs.documents import DocumentTarget
 from crm.api.status_answer import StatusAnswer
-from crm.cib.records import left_out
+from crm.cib.records import acceptances, left_out, local_data
+from crm.daemon.observers.local_data import LocalDataRecords, key_of
+from crm.forecast.review.command import review
+from crm.health.checks.check_schedule import CheckSchedule
+from crm.health.checks.required_checks import checks_of
 from crm.health.status.read import read
 
 TPM = "<devices><tpm><backend type='{}'>{}</backend></tpm></devices>"
@@ -53,3 +67,64 @@ def test_the_status_has_the_finding_that_the_set_up_accepts(monkeypatch):
     about = StatusAnswer.decode(overview(cib, (Topic.MACHINE, "mail"), n1=result))
     (found,) = (each for each in read(cib, about, NOW).verdict.findings if each.code == "state-left-behind")
     assert found.id == left_out.finding_of("mail", "/own/tpm") and "shared storage" in found.remedy
+
+
+MAIL = """property fencing-enabled=false
+primitive mail ocf:vigil:VirtualMachine params name=mail definition=x meta allow-migrate=true
+location home mail 100: n1
+"""
+WITH_TPM = Fitness(firmware={"/own/tpm": LOCAL})
+
+
+@pytest.fixture
+def check_on_n1(monkeypatch):
+    """Return a function that lets n1 check the machine. It returns the result, and the CIB with the record."""
+    monkeypatch.setattr(machines, "closed_ways", lambda _: [])
+
+    def run(cib, fitness, active=True):
+        monkeypatch.setattr(machines, "check", lambda _: fitness)
+        rounds, member = CheckSchedule(), Member(cib, "n1")
+        rounds.use(checks_of(cib, "n1"), 300_000, 0)
+        entry = rounds.entries[Topic.MACHINE, "mail"]
+        result = checks.machine(replace(entry.check, given={**entry.check.given, "active": active, "peers": []}))
+        rounds.on_result(entry, result, 0)
+        asyncio.run(LocalDataRecords(member, lambda _: ["n1"] * active).store({key_of(entry.check): entry}))
+        return result, member.document
+
+    return run
+
+
+def test_a_machine_waits_for_the_host_with_its_tpm_until_a_person_decides(check_on_n1):
+    _, cib = check_on_n1(cluster(MAIL), WITH_TPM)
+    assert settled(cib, Leave(("n1",))) == {}
+    (waiting,) = findings(cib)
+    assert "/own/tpm" in waiting.cause and settled(cib, Accept(waiting.id)) == {"mail": "n2"}
+
+
+def test_what_the_set_up_has_accepted_holds_nothing_back(check_on_n1):
+    acceptances.put(cib := cluster(MAIL), left_out.finding_of("mail", "/own/tpm"), acceptances.FOREVER, NOW)
+    assert settled(check_on_n1(cib, WITH_TPM)[1], Leave(("n1",))) == {"mail": "n2"}
+
+
+@pytest.mark.parametrize(
+    ("fitness", "active", "is_held"),
+    [
+        (WITH_TPM, False, True),
+        (Fitness(obstacles=[HostProblem(Unmet.HOST_UNFIT, "libvirt does not answer")]), True, True),
+        (Fitness(firmware={"/own/tpm": "inode 7 of nfs"}), True, False),
+        (Fitness(), True, False),
+    ],
+    ids=["stopped", "no answer", "shared", "removed"],
+)
+def test_only_a_check_of_the_running_machine_ends_the_hold(check_on_n1, fitness, active, is_held):
+    _, cib = check_on_n1(check_on_n1(cluster(MAIL), WITH_TPM)[1], fitness, active)
+    assert bool(local_data.read(cib)) == is_held
+
+
+def test_a_move_is_refused_for_the_tpm_and_its_acceptance_ends_the_hold(check_on_n1):
+    result, cib = check_on_n1(cluster(MAIL), WITH_TPM)
+    live = SimpleNamespace(call=lambda *_, **__: overview(cib, (Topic.MACHINE, "mail"), n1=result))
+    (cost,) = replace(review(Move("mail", "n2"), DocumentTarget(cib)), cluster=live).costs(
+        frozenset((Kind.LEFT_BEHIND, Kind.NO_MOVE, Kind.UNOBSERVED))
+    )
+    assert cost.kind is Kind.LEFT_BEHIND and cost.risk.findings == (left_out.finding_of("mail", "/own/tpm"),)

@@ -21,7 +21,7 @@ from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import edit
 from crm.api.status_answer import StatusAnswer
-from crm.cib import operations, ownership
+from crm.cib import nvpairs, operations, ownership
 from crm.cib.records import acceptances, left_out, local_data
 from crm.cib.records.local_data import LocalData
 from crm.daemon.observers.local_data import LocalDataRecords
@@ -259,3 +259,21 @@ def test_why_offers_the_way_back_and_then_the_end_of_the_wait(asked):
     (wait,) = findings(cib)
     said = "\n".join(answer(cib, NOW, asked).lines())
     assert said.index("crm node online n1") < said.index(f"crm cluster accept {wait.id}")
+
+
+REMOTE = "primitive r1 ocf:pacemaker:remote\nlocation far shop 1000: r1\n"
+
+
+def test_a_remote_node_gets_a_protected_unit_only_by_name():
+    def place(meta):
+        cib = cluster(SHOP.replace("systemd:shop", f"systemd:shop meta a=1 {meta}") + REMOTE)
+        return {node for name, node in settled(cib).items() if name != "r1"}
+
+    assert place("check-timeouts=true") == {"n1"}
+    assert place("check-timeouts=true accepted-conditions=unobserved") == place("") == {"r1"}
+
+
+def test_a_protected_unit_that_runs_on_a_remote_node_is_not_moved_away_from_its_data():
+    cib = cluster(SHOP + REMOTE)
+    nvpairs.put(cib, cib.find(".//primitive[@id='app']"), nvpairs.META, "check-timeouts", "true")
+    assert settled(cib)["app"] == "r1"
