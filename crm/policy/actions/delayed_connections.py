@@ -78,8 +78,12 @@ def _await_guest_sources(plan: Plan, colocations: Iterable[Colocation]) -> None:
         for guest, probe in product(guests, probes):
             container = plan.container_of(guest)
             # A guest that needs the resource does not contain it, and its connection would wait for the probe.
-            if container is not None and leaf not in _reachable(possible, container):
+            if container is None or leaf in _reachable(possible, container):
+                continue
+            if probe.node is not None and not probe.node.is_remote:
                 _await_guest(plan, guest, container, leaf, probe)
+            elif probe.node is not guest and not guest.seen and guest not in leaf.history:
+                _await_history(plan, guest, container, leaf, probe)
 
 
 def _await_guest(plan: Plan, guest: Node, container: Resource, leaf: Primitive, probe: Action) -> None:
@@ -95,11 +99,28 @@ def _await_guest(plan: Plan, guest: Node, container: Resource, leaf: Primitive, 
             _block(plan, probe, leaf)
 
 
+def _await_history(plan: Plan, guest: Node, container: Resource, leaf: Primitive, probe: Action) -> None:
+    """Let a probe on a remote node wait until a guest has been sought, and has told its history or ended.
+
+    It cannot wait for the probe in the guest, because two guests would wait for each other.
+    """
+    plan.declare_before(container, "monitor", probe, ORD)
+    if not container.active_nodes or guest.connection is None:
+        return
+    plan.declare_before(container, "stop", probe, ORD)
+    if plan.node[container.index] is None or plan.reset[guest.index]:
+        return
+    if guest.connection.active_nodes:  # A restarted crm resumes it without an order.
+        probe.flags &= ~RUNNABLE
+    plan.declare_before(guest.connection, "start", probe, ORD | BLOCK)
+    _block(plan, probe, leaf)
+
+
 def _probes_on_target(plan: Plan, leaf: Primitive) -> list[Action]:
-    """Return the probes on the members that expect a resource, and do not know from where."""
+    """Return the probes on the members that expect a resource and do not know from where, and on remote nodes."""
     probes = probes_for_arrival(plan, leaf)
     targets = {node for node, known in leaf.history.items() if probes and known.xml.get(SOURCE) == UNKNOWN_SOURCE}
-    return [each for each in probes if each.node in targets]
+    return [each for each in probes if each.node is not None and (each.node in targets or each.node.is_remote)]
 
 
 def _unseen_machines(plan: Plan) -> dict[Node, Resource]:
