@@ -3,10 +3,10 @@
 from copy import deepcopy
 
 import pytest
-from calm_cluster import play, primitive
+from calm_cluster import Story, play, primitive
 from lxml import etree
 from test_live_migration_meanwhile import prefer
-from test_migration_phases import cluster, lose, slow_down
+from test_migration_phases import cluster, lose, places, slow_down
 
 from crm.admin.commands import costs
 from crm.cib.operations import Kind, Operation
@@ -32,7 +32,8 @@ def force(run: Course, text: str) -> bool:
     after, new = deepcopy(before), etree.fromstring(text)
     after.find("configuration/resources")[1] = new
     for constraint in after.iter("rsc_location"):
-        constraint.set("rsc", new.get("id"))
+        if constraint.get("rsc") != "r1":
+            constraint.set("rsc", new.get("id"))
     change = Operation(Kind.REPLACE, xml=etree.tostring(after[0], encoding="unicode"), scope="configuration")
     run.clients.load(run.world.boxes[1], (change,))
     run.world.run_for(1_000)
@@ -84,8 +85,26 @@ def test_a_rename_in_maintenance_during_a_refresh(delay_ms: int, monkeypatch: py
     assert seen == [(1, delay_ms > 0)]  # Without a result, the engine cannot compare the parameters.
 
 
+def restart_and_refresh(run: Course) -> None:
+    run.world.kill_crm(3)
+    run.world.run_for(2_000)
+    run.clients.cleanup(run.world.boxes[1])
+
+
 @pytest.mark.parametrize("new", [service("p0", "b"), service("p0", "a", "Dummy")], ids=["parameters", "agent"])
-def test_a_new_definition_during_a_live_migration(new: str, monkeypatch: pytest.MonkeyPatch) -> None:
+@pytest.mark.parametrize(
+    ("target", "step", "meanwhile"),
+    [
+        ("n3", "migrate_to", None),
+        ("n3", "migrate_from", None),
+        ("n3", "migrate_to", restart_and_refresh),
+        ("r1", "migrate_to", None),
+    ],
+)
+def test_the_target_of_a_live_migration_ends_the_service_of_the_former_definition(
+    new: str, target: str, step: str, meanwhile: Story | None, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The review objects, but the migration may have begun after it. Then the source is lost."""
     objected = []
 
     def story(run: Course) -> None:
@@ -98,16 +117,21 @@ def test_a_new_definition_during_a_live_migration(new: str, monkeypatch: pytest.
             active(box, name)
 
         monkeypatch.setattr(world.watch, "active", arrive)
-        slow_down(run, monkeypatch, {"migrate_to": 8_000})
-        prefer(run, "n3", 100)
+        slow_down(run, monkeypatch, {step: 8_000})
+        prefer(run, target, 100)
         world.run_for(300)
         objected.extend(force(run, text) for text in (service("p0", "a"), new))
+        if meanwhile:
+            meanwhile(run)
         for _ in range(800):
             if "p0" not in world.boxes[2].running:
                 break
             world.run_for(10)
+        assert places(run) == [target]
         lose(run, 2)
-        world.run_for(15_000)
+        world.run_for(20_000)
+        (now,) = (box.started_by["p0"] for box in world.places if "p0" in box.running)
+        assert now != definition
 
-    failure = play(story, cluster()).failure
-    assert (objected, "former definition" in failure) == ([False, True], True), failure
+    outcome = play(story, cluster(remote=target == "r1"), remotes=int(target == "r1"))
+    assert (objected, outcome.failure) == ([False, True], "")

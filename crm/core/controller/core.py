@@ -548,6 +548,7 @@ class Controller:
         self._cib.apply_status(message.updates)
         refused = {} if self.view is None else self._guard.on_orders(message, self._cib.document, self.view)
         effects = self._keep_places()
+        effects += self._orders.announce(message.arrivals)
         overtaking = self._orders.overtaking(message.orders)
         for order in message.orders:
             if order.action.executed_on != self.me.name:

@@ -111,8 +111,8 @@ class Dispatch:
                         extra += [] if action.is_probe else status.lock(self._history(action), action)
                         self.memory.ordered[_known_as(action)] = key
         if orders:
-            self.busy = True
-            effects += self.hands.order(Orders(transition.number, tuple(orders), tuple(extra), cause))
+            self.busy, arrivals = True, _find_arrivals(transition, orders)
+            effects += self.hands.order(Orders(transition.number, tuple(orders), tuple(extra), cause, arrivals))
         return effects
 
     def _under_way(self, action: Action) -> str | None:
@@ -148,6 +148,13 @@ class Dispatch:
         record = Record("action_lost", fields, causal.name_of(causes))
         lost = results_of_dc.no_result(self.cib.document, action, key, epoch_s, causes)
         return [record] if lost is None else [record, *self.hands.publish(lost)]
+
+
+def _find_arrivals(transition: Transition, orders: Iterable[Order]) -> tuple[Action, ...]:
+    """Return the `migrate_from` for each `migrate_to` among some orders. It has the parameters for the target."""
+    sent = (each.action for each in orders if each.action.task == "migrate_to" and not each.action.is_of_connection)
+    keys = {f"{each.key.removesuffix('_to_0')}_from_0" for each in sent}
+    return tuple(each.action for each in (transition.graph.synapses if keys else ()) if each.action.key in keys)
 
 
 def _known_as(action: Action) -> Ordered:

@@ -35,6 +35,13 @@ class Execute:
 
 
 @dataclass(frozen=True, slots=True)
+class Expect:
+    """Tell an executor with which definition a resource may arrive by live migration. Nothing runs."""
+
+    order: Order
+
+
+@dataclass(frozen=True, slots=True)
 class Fence:
     """Send a request to the fencer. Its result goes to `on_fenced` with this `token`.
 
@@ -243,6 +250,7 @@ class Record:
 Effect = (
     Multicast
     | Execute
+    | Expect
     | Fence
     | Decide
     | AddNodes

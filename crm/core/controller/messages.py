@@ -143,6 +143,8 @@ class Orders:
     orders: tuple[Order, ...]
     updates: tuple[Update, ...] = ()
     cause: str = ""
+    arrivals: tuple[Action, ...] = ()
+    """The `migrate_from` of each live migration that these orders begin. It may never be ordered."""
 
 
 Message = Announcement | CibCopy | MyHistory | Changes | Orders
@@ -182,6 +184,7 @@ def encode(message: Message) -> bytes:
                     "o": [[order.transition_key, encode_action(order.action)] for order in message.orders],
                     "u": status.encode_all(message.updates),
                     "cause": message.cause,
+                    **({"arrivals": list(map(encode_action, message.arrivals))} if message.arrivals else {}),
                 }
             )
 
@@ -219,6 +222,7 @@ def decode(payload: bytes) -> Message:
                     tuple(Order(key, decode_action(action), cause) for key, action in data["o"]),
                     status.decode_all(data["u"]),
                     cause,
+                    tuple(map(decode_action, data.get("arrivals", ()))),
                 )
             case other:
                 raise MessageError(f"unknown kind of controller message: {other!r}")

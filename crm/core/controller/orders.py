@@ -26,13 +26,13 @@ from crm.cib.history import CANCELLED, NOT_RUNNING, rc_of
 from crm.cib.records import live_migrations, slow_stops
 from crm.cib.states import State, state_of
 from crm.core.controller import failures, membership, properties, remote, spare_checks, status
-from crm.core.controller.effects import CibPort, Effect, Execute, Forget, Record
+from crm.core.controller.effects import CibPort, Effect, Execute, Expect, Forget, Record
 from crm.core.controller.interlock_guard import InterlockGuard
 from crm.core.controller.messages import Changes, Order, Refusal, Result
 from crm.core.controller.outbox import Outbox
 from crm.core.controller.retained_state import RetainedState
 from crm.core.controller.status import Attributes, ForgetOperation, ForgetResource, Operation, Update
-from crm.core.controller.transitions.graph import CONNECTION
+from crm.core.controller.transitions.graph import CONNECTION, Action
 from crm.core.controller.types import Identity, OperationReport
 from messaging.types import View
 
@@ -98,6 +98,10 @@ class LocalOrders:
             return [record, Execute(order)]
         self._held[ticket] = order
         return [record]
+
+    def announce(self, arrivals: Iterable[Action]) -> list[Effect]:
+        """Tell the targets of live migrations what they get. An edit may change the definition meanwhile."""
+        return [Expect(Order("", each)) for each in arrivals if each.executed_on == self._me.name]
 
     def waiting_for(self, node: str) -> list[Order]:
         """Return the orders to a node that wait until every member has them."""

@@ -201,6 +201,12 @@ class Executor:
         resource.queue.append(Job(order, now_ms))
         return effects + self._next(resource, now_ms, epoch_s)
 
+    def expect(self, order: Order) -> list[Effect]:
+        """Keep the definition with which a live migration may bring a resource. `order` is its `migrate_from`."""
+        resource = self._resources.setdefault(order.resource, Resource(order.resource, order.agent))
+        resource.expected = order
+        return [self._persist(resource)]
+
     def on_result(self, call_id: int, result: OperationResult, now_ms: int, epoch_s: int) -> list[Effect]:
         """Process the result of the agent with this call id."""
         resource = self._by_call.pop(call_id, None)
@@ -291,7 +297,7 @@ class Executor:
         resource.health = UNTRIED
         resource.entries.clear()
         resource.over.clear()
-        if resource.running is None and not resource.queue and not resource.active:
+        if resource.running is None and not (resource.queue or resource.active or resource.expected):
             del self._resources[resource_id]
             return [*effects, Persist(resource_id, None)]
         return [*effects, self._persist(resource)]
@@ -335,7 +341,7 @@ class Executor:
                 continue
             self._last_call = max(self._last_call, saved.last_call)
             resource = Resource(saved.resource, saved.agent, unfinished=dict(saved.unfinished), blind=saved.blind)
-            resource.doubted = saved.doubted
+            resource.doubted, resource.expected = saved.doubted, saved.expected
             self._resources[saved.resource] = resource
             if not saved.in_flight:
                 resource.role_rc, resource.proven = saved.role_rc, saved.proven
@@ -409,6 +415,7 @@ class Executor:
         effects: list[Effect] = []
         while resource.running is None and resource.queue:
             job = resource.running = resource.queue.popleft()
+            definitions.assume_arrival(resource, job.order)
             order = job.order = definitions.as_started(resource, job.order)
             probes_device = (
                 order.agent.standard == Standard.STONITH and order.action == "monitor" and not order.interval_ms
@@ -517,6 +524,7 @@ class Executor:
         if takes_over:
             resource.definition, resource.agent = order, order.agent
         resource.proven = definitions.is_proven(resource.proven, order, result)
+        resource.expected = definitions.still_expected(resource, order, result)
         promoted = resource.role_rc == OcfCode.RUNNING_PROMOTED
         # The latest traits are used, because the agent's description may have arrived during the run.
         described = replace(order, traits=self._traits.get(order.agent, order.traits))
@@ -657,6 +665,7 @@ class Executor:
             proven=resource.proven,
             blind=resource.blind,
             doubted=resource.doubted,
+            expected=resource.expected,
         )
         return Persist(resource.id, state.dump(saved))
 

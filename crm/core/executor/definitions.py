@@ -5,6 +5,8 @@ another service. So the rule is: a resource is ended with the definition that st
 definition cannot show that the resource has stopped. The executor then asks with the former definition, too.
 
 The new definition takes over when it starts or reloads the resource, or when its probe finds the resource running.
+
+A resource that arrives by live migration was started elsewhere. So the target is told its definition beforehand.
 """
 
 from dataclasses import replace
@@ -12,6 +14,7 @@ from typing import Final
 
 from agents.types import ExecStatus, OcfCode, OperationResult
 from crm.cib.digest import TRACING, digested_parameters, without
+from crm.cib.records.live_migrations import ORDERED
 from crm.core.executor.resource import Job, Resource
 from crm.core.executor.types import META, Order
 
@@ -21,6 +24,14 @@ _FAILED: Final = (OcfCode.UNKNOWN_ERROR, OcfCode.FAILED_PROMOTED)
 """Exit codes of a monitor for a service that may be there. A timeout has the first one, too."""
 _OF_THE_OPERATION: Final = ("OCF_CHECK_LEVEL", "depth")
 """Parameters that say how to check a service, not which one."""
+
+
+def assume_arrival(resource: Resource, order: Order) -> None:
+    """Let a resource count as started with the definition of its live migration, if an order has another one."""
+    sent = resource.expected
+    if sent is not None and not resource.active and order.meta(ORDERED) is not None and _differ(order, sent):
+        resource.definition, resource.agent = sent, sent.agent
+        resource.active = resource.proven = True
 
 
 def as_started(resource: Resource, order: Order) -> Order:
@@ -101,6 +112,12 @@ def is_proven(before: bool, order: Order, result: OperationResult) -> bool:
     if order.action in ("start", "migrate_from"):
         return result.ok
     return order.action != "stop" and (before or (order.action == "monitor" and is_running(result)))
+
+
+def still_expected(resource: Resource, order: Order, result: OperationResult) -> Order | None:
+    """Return the value of `Resource.expected` after a result."""
+    has_found = order.action in ("start", "migrate_from", "monitor") and is_running(result)
+    return None if has_found else resource.expected
 
 
 def is_running(result: OperationResult) -> bool:

@@ -82,6 +82,8 @@ class Resource:
     definition: Order | None = None
     proven: bool = False
     """Whether `definition` has run the resource, and no stop has been tried since."""
+    expected: Order | None = None
+    """The definition with which a live migration may bring the resource, until it is known to run here."""
     blind: bool = False
     """Whether the agent has said "not installed" while the resource may run, and has not seen its state since."""
     doubted: bool = False

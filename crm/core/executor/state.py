@@ -32,6 +32,7 @@ class Saved:
     `definition`: an order with the parameters for checking the resource. `role_rc`: the exit code that a monitor should
     return. `left`: the node has left the cluster while the resource was active. `proven`: see `Resource.proven`.
     `former`: the definition of the active resource, while `definition` is that of a running operation.
+    `expected`: see `Resource.expected`.
     """
 
     resource: str
@@ -49,6 +50,7 @@ class Saved:
     former: Order | None = None
     blind: bool = False
     doubted: bool = False
+    expected: Order | None = None
 
 
 def dump(saved: Saved) -> str:
@@ -68,6 +70,7 @@ def dump(saved: Saved) -> str:
         **({"blind": True} if saved.blind else {}),
         **({"doubted": True} if saved.doubted else {}),
         **({"former": _order(saved.former)} if saved.former else {}),
+        **({"expected": _order(saved.expected)} if saved.expected else {}),
         **({"unfinished": dict(saved.unfinished)} if saved.unfinished else {}),
     }
     return json.dumps(data, separators=(",", ":"))
@@ -97,6 +100,7 @@ def load(text: str) -> Saved | None:
             blind=bool(data.get("blind")),
             doubted=bool(data.get("doubted")),
             former=_read_order(data["former"]) if "former" in data else None,
+            expected=_read_order(data["expected"]) if "expected" in data else None,
             unfinished={action: int(count) for action, count in data.get("unfinished", {}).items()},
         )
     except ValueError, KeyError, TypeError, AttributeError, AgentError:

@@ -133,24 +133,16 @@ class LocalExecutor:
         self._perform(self.core.find_removed(self._configured, now_ms(), epoch_s()))
 
     def order(self, order: messages.Order) -> None:
-        action = order.action
-        resource = action.resource
-        if resource is None:
-            _log.error("an order without a resource: %s", action.key)
+        if (mine := _translate(order)) is None:
             return
-        agent = AgentId(resource.standard, resource.provider or "", resource.type)
-        if agent == CONNECTION and action.task == "stop" and self._host.connections is not None:
-            self._host.connections.on_stop_ordered(resource.id)
-        mine = Order(
-            resource=resource.id,
-            agent=agent,
-            action=action.task,
-            transition_key=order.transition_key,
-            interval_ms=0 if action.task == "cancel" else action.interval_ms,
-            target_rc=action.target_rc,
-            parameters=action.parameters,
-        )
+        if mine.agent == CONNECTION and mine.action == "stop" and self._host.connections is not None:
+            self._host.connections.on_stop_ordered(mine.resource)
         self._perform(self.core.on_order(mine, now_ms(), epoch_s()))
+
+    def expect(self, order: messages.Order) -> None:
+        """Keep the definition of a resource that may arrive by live migration."""
+        if mine := _translate(order):
+            self._perform(self.core.expect(mine))
 
     def look_now(self, resource: str) -> None:
         """Run the recurring operations of a resource at once."""
@@ -300,6 +292,22 @@ class LocalExecutor:
             return result
         advice = f"{limit} (the agent advises {advised / 1000:g} s)"
         return replace(result, exit_reason=clean_reason(result.exit_reason.replace(limit, advice, 1)))
+
+
+def _translate(order: messages.Order) -> Order | None:
+    action = order.action
+    if (resource := action.resource) is None:
+        _log.error("an order without a resource: %s", action.key)
+        return None
+    return Order(
+        resource=resource.id,
+        agent=AgentId(resource.standard, resource.provider or "", resource.type),
+        action=action.task,
+        transition_key=order.transition_key,
+        interval_ms=0 if action.task == "cancel" else action.interval_ms,
+        target_rc=action.target_rc,
+        parameters=action.parameters,
+    )
 
 
 def _report(report: Report, load_percent: int) -> OperationReport:

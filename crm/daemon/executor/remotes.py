@@ -183,6 +183,11 @@ class Remotes:
         """Pass an order to a remote node."""
         self._handle(self._line(order.action.node or ""), events.Ordered(order))
 
+    def expect(self, order: Order) -> None:
+        """Tell a remote node which resource may arrive there by live migration."""
+        if self._is_connected(name := order.action.node or ""):
+            self._lines[name].send({**frames.order(order), "do": "expect"})
+
     def is_connected(self, name: str) -> bool:
         """Return whether a remote node is connected to this member."""
         return any(line.core.name == name for line in self._connected())

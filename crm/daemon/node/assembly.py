@@ -36,6 +36,7 @@ from crm.core.controller.effects import (
     Effect,
     EndMove,
     Execute,
+    Expect,
     Fence,
     Forget,
     Joined,
@@ -403,6 +404,8 @@ class Node:
                     self.remotes.tell_again()
             case Execute(order):
                 (self.executing if order.action.router is None else self.remotes).order(order)
+            case Expect(order):
+                (self.executing if order.action.router is None else self.remotes).expect(order)
             case Fence():
                 self.fencing.request(effect)
             case Decide() if self.cib.reader.is_slow:

@@ -169,6 +169,8 @@ class Machine:
                 order = frames.read_order(frame)
                 self._open.add(order.transition_key)
                 self.executing.order(order)
+            case "expect":
+                self.executing.expect(frames.read_order(frame))
             case "secret":
                 self._keep_secret(str(frame["resource"]), str(frame["name"]), frame["value"])
             case "forget":
