@@ -7,9 +7,9 @@ look here.
 """
 
 import re
-from collections.abc import Iterator
+from collections.abc import Collection, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Any, Final
 
 from lxml.etree import _Element
 
@@ -23,6 +23,9 @@ from crm.cib.settings import Reader
 
 _UNIT: Final = re.compile(r"[\w:.@\\-]+", re.ASCII)
 """The characters of a unit's name (systemd.unit(5)). The name becomes a path."""
+type Limit = tuple[str, str]
+"""A value of `resource-discovery`, and its node. That is "" for a rule."""
+_NOWHERE: Final = ("never", "")
 
 
 @dataclass(frozen=True, slots=True)
@@ -35,6 +38,25 @@ class ProtectedUnit:
     """Whether people may start it on any node. The maintenance of one node does not count: it may run on another."""
     is_by_hand: bool = False
     """It lacks the marks of `crm protect`."""
+    limits: frozenset[Limit] = frozenset()
+
+    def encode(self) -> list[Any]:
+        """Return the form in which a remote node gets it."""
+        return [self.name, self.resource, sorted(self.service), self.is_unmanaged, self.is_by_hand, sorted(self.limits)]
+
+    @classmethod
+    def decode(cls, data: Sequence[Any]) -> ProtectedUnit:
+        """Raise ValueError or TypeError."""
+        name, resource, service, is_left_alone, is_by_hand, limits, *_ = data
+        pairs = frozenset((kind, node) for kind, node in limits)
+        return cls(str(name), str(resource), frozenset(service), is_left_alone, is_by_hand, pairs)
+
+
+def unit_of(standard: str, agent: str) -> str:
+    """Return the unit of an agent; "" if it has none. systemd also makes a unit of each init script."""
+    if standard in (Standard.LSB, Standard.SERVICE):
+        return unit_name(agent.removesuffix(".sh"))
+    return unit_name(agent) if standard == Standard.SYSTEMD else ""
 
 
 def is_protected(settings: Reader, primitive: _Element) -> bool:
@@ -43,44 +65,42 @@ def is_protected(settings: Reader, primitive: _Element) -> bool:
     return has_mark or claims.looks_protected(settings, primitive)
 
 
-def find(settings: Reader, node: str) -> list[ProtectedUnit]:
-    """Return the units that can have a guard on a node."""
-    found, free = [], set()
-    for name, primitive in _list_units(settings):
-        if _can_have_guard(settings, primitive, node):
-            members = next(primitive.iterancestors("group"), primitive).iter("primitive")
-            service = frozenset(each.get("id", "") for each in members)
-            is_left_alone, is_by_hand = is_unmanaged(settings, primitive), not is_protected(settings, primitive)
-            found.append(ProtectedUnit(name, primitive.get("id", ""), service, is_left_alone, is_by_hand))
-        else:
-            free.add(name)
-    return [each for each in found if each.name not in free and _UNIT.fullmatch(each.name)]
-
-
-def list_all(settings: Reader) -> set[str]:
+def read(settings: Reader) -> list[ProtectedUnit]:
     """Return the units that are resources, protected or not."""
-    return {name for name, _ in _list_units(settings)}
+    limits: dict[str, set[Limit]] = {}
+    for each in settings.document.iterfind("configuration/constraints/rsc_location[@resource-discovery]"):
+        limits.setdefault(each.get("rsc", ""), set()).add((each.get("resource-discovery", ""), each.get("node", "")))
+    primitives = settings.document.iterfind("configuration/resources//primitive")
+    agents = ((each, settings.definition(each)) for each in primitives)
+    named = ((each, unit_of(agent.get("class", ""), agent.get("type", ""))) for each, agent in agents)
+    return [_describe(settings, primitive, name, limits) for primitive, name in named if name]
 
 
-def _list_units(settings: Reader) -> Iterator[tuple[str, _Element]]:
-    for primitive in settings.document.iterfind("configuration/resources//primitive"):
-        if (agent := settings.definition(primitive)).get("class") in (Standard.SYSTEMD, Standard.SERVICE):
-            yield unit_name(agent.get("type", "")), primitive
+def select(units: Collection[ProtectedUnit], node: str) -> list[ProtectedUnit]:
+    """Return the units that can have a guard on a node."""
+    free = {each.name for each in units if not _is_probed(each.limits, node)}
+    return [each for each in units if each.name not in free and _UNIT.fullmatch(each.name)]
 
 
-def _can_have_guard(settings: Reader, primitive: _Element, node: str) -> bool:
+def _describe(settings: Reader, primitive: _Element, name: str, limits: Mapping[str, set[Limit]]) -> ProtectedUnit:
+    top = next(primitive.iterancestors("group"), primitive)
     is_cloned = next(primitive.iterancestors("clone", "master", "bundle"), None) is not None
-    if is_cloned or settings.definition(primitive).get("class") != Standard.SYSTEMD:
-        return False
     is_leaving = "true" in settings.possible(primitive.find("operations"), META, RELEASED)
-    return not is_leaving and _is_probed(settings, primitive, node)
+    own = {limit for each in (primitive, top) for limit in limits.get(each.get("id", ""), ())}
+    # `crm protect` writes only this class. The others have no drop-in that would let a start of 0.6.0 pass.
+    is_marked = settings.definition(primitive).get("class") == Standard.SYSTEMD and is_protected(settings, primitive)
+    return ProtectedUnit(
+        name,
+        primitive.get("id", ""),
+        frozenset(each.get("id", "") for each in top.iter("primitive")),
+        is_unmanaged(settings, primitive),
+        not is_marked,
+        frozenset({_NOWHERE} if is_cloned or is_leaving else own),
+    )
 
 
-def _is_probed(settings: Reader, primitive: _Element, node: str) -> bool:
+def _is_probed(limits: Collection[Limit], node: str) -> bool:
     """Return whether the cluster certainly looks for a resource on a node. A rule may concern any node."""
-    names = {each.get("id") for each in (primitive, *primitive.iterancestors("group"))}
-    locations = settings.document.iterfind("configuration/constraints/rsc_location[@resource-discovery]")
-    limits = [(each.get("resource-discovery"), each.get("node")) for each in locations if each.get("rsc") in names]
-    if ("never", node) in limits or ("never", None) in limits:
+    if ("never", node) in limits or _NOWHERE in limits:
         return False
     return ("exclusive", node) in limits or all(kind != "exclusive" for kind, _ in limits)

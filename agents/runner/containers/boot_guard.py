@@ -7,13 +7,14 @@ time: a unit that runs before Docker. After a boot it switches the policies off 
 Docker does not document these files. `tests/storage/test_docker.py` tries the real ones.
 
 podman has no daemon. Only `podman-restart.service` starts containers at boot, so the guard asks podman before that.
+podman before 5.1 cannot switch a policy off. There a lasting drop-in lets that unit start only the other containers.
 """
 
 import asyncio
 import json
 import os
 import sys
-from collections.abc import Sequence
+from collections.abc import Callable, Iterable, Sequence
 from contextlib import suppress
 from dataclasses import asdict
 from pathlib import Path
@@ -23,6 +24,7 @@ from agents.common.code_root import CODE_ROOT
 from agents.common.linux import durable, presence
 from agents.runner.containers.container_names import DOCKER, PODMAN, Named
 from agents.runner.containers.engine import Engines
+from agents.runner.systemd.guard import Guards
 
 UNITS: Final = Path("/etc/systemd/system")
 BOOT_ID: Final = Path("/proc/sys/kernel/random/boot_id")
@@ -33,7 +35,7 @@ _DOCKER, _OF_SNAP, _OF_PODMAN = "docker.service", "snap.docker.dockerd.service",
 _STARTERS: Final = (_DOCKER, _OF_SNAP, _OF_PODMAN)
 """The units that start containers at boot."""
 _FACTS: Final = "X-Vigil="
-_PROGRAM: Final = f"import sys; sys.path.insert(0, sys.argv[1]); import {__name__} as boot; boot.carry_out(sys.argv[2])"
+_PROGRAM: Final = f"import sys; sys.path.insert(0, sys.argv[1]); import {__name__} as boot; boot.{{}}(sys.argv[2])"
 _UNIT: Final = """\
 [Unit]
 Description=Keep the containers of the cluster from starting at boot
@@ -42,7 +44,15 @@ RequiresMountsFor="{root}"
 {facts}
 [Service]
 Type=oneshot
-ExecStart="{python}" -I -S -c "{program}" "{code}" %n
+{start}
+"""
+_DROP_IN: Final = """\
+# Written by Vigil: this unit starts no container of a unit that the cluster runs.
+[Unit]
+{facts}
+[Service]
+ExecStart=
+{start}
 """
 
 
@@ -98,6 +108,19 @@ def carry_out(name: str) -> None:
         _remove(file)
 
 
+def format_for_podman(named: Iterable[Named]) -> dict[str, str]:
+    """Return podman's unit with the text of the guard that keeps it from starting these containers."""
+    facts = json.dumps([asdict(each) for each in sorted(named, key=repr)])
+    return {_OF_PODMAN: _DROP_IN.format(facts=_FACTS + facts, start=_format_start(start_others))}
+
+
+def start_others(name: str) -> None:
+    """Do the work of podman's unit with this name, but leave out the containers that its guard names."""
+    named = [Named(**each) for each in json.loads(_read_facts(Guards(UNITS).locate(name)))]
+    if others := asyncio.run(Engines(os.environ, LIMIT_S).list_restarted(without=named)):
+        os.execvp(PODMAN, (PODMAN, "start", *others))
+
+
 async def _ask_to_disarm(named: Sequence[Named]) -> None:
     engines = Engines(os.environ, LIMIT_S)
     await engines.disarm(await engines.containers(named))
@@ -110,9 +133,13 @@ def _list_starters(engine: str) -> tuple[str, ...]:
 
 
 def _format_unit(facts: str) -> str:
-    paths = {"root": json.loads(facts)["root"], "python": sys.executable, "code": str(CODE_ROOT)}
-    escaped = {name: path.replace("%", "%%") for name, path in paths.items()}
-    return _UNIT.format(facts=_FACTS + facts, program=_PROGRAM, starters=" ".join(_STARTERS), **escaped)
+    root, start = json.loads(facts)["root"].replace("%", "%%"), _format_start(carry_out)
+    return _UNIT.format(facts=_FACTS + facts, start=start, starters=" ".join(_STARTERS), root=root)
+
+
+def _format_start(function: Callable[[str], None]) -> str:
+    python, code = (path.replace("%", "%%") for path in (sys.executable, str(CODE_ROOT)))
+    return f'ExecStart="{python}" -I -S -c "{_PROGRAM.format(function.__name__)}" "{code}" %n'
 
 
 def _read_facts(file: Path) -> str:

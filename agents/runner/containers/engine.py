@@ -176,6 +176,12 @@ class Engines:
                 for each in (each for each in containers if each.starts_at_boot and each.engine == engine):
                     await self.change([each], "update", "--restart=no")
 
+    async def list_restarted(self, without: Iterable[Named]) -> list[str]:
+        """Return the ids of the containers that `podman-restart.service` of podman before 5.1 starts."""
+        ids = await self._ids(PODMAN, Named(PODMAN), ("--all", "--filter=restart-policy=always"))
+        own = {each.id for each in await self.containers(without)}
+        return [each for each in ids if each not in own]
+
     async def docker_root(self) -> str:
         """Return the folder with Docker's files; "" if Docker does not run."""
         return await self._call(DOCKER, "info", "--format={{.DockerRootDir}}") if self.answers(DOCKER) else ""

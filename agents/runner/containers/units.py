@@ -61,7 +61,7 @@ class UnitContainers:
     async def before_start(self, unit: str) -> None:
         """Guard the containers that an engine is about to get."""
         engines, root = self.engines(READ_S), ""
-        named = await self._known(unit) if unit.endswith(".service") else ()
+        named = await self.known(unit) if unit.endswith(".service") else ()
         served = (replace(each, engine=engines.behind(each.engine)) for each in named)
         if own := [each for each in served if boot_guard.is_needed(each.engine)]:
             with suppress(EngineError):
@@ -87,7 +87,7 @@ class UnitContainers:
             return await _probed(engines, named, result) if result.rc == OcfCode.NOT_RUNNING else result
         if operation.action != "start" and not (operation.action == "stop" and result.ok):
             return result
-        named = await self._known(unit)
+        named = await self.known(unit)
         if operation.action == "start":
             self._outdated.add(unit)
         elif reason := await _stop(engines, named):
@@ -105,7 +105,8 @@ class UnitContainers:
         self.with_policy |= {each.name for each in containers if each.policy}
         await engines.disarm(containers)
 
-    async def _known(self, unit: str) -> tuple[Named, ...]:
+    async def known(self, unit: str) -> tuple[Named, ...]:
+        """Return what a unit has named when it was last read."""
         return self._named[unit] if unit in self._named else await self.named(unit)
 
 

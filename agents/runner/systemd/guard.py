@@ -8,7 +8,7 @@ The condition of `START` asks for one of two files in /run, and a boot removes b
 
 * the drop-in of a unit that the cluster has started (`agents.runner.systemd.units`). 0.6.0 writes it, too, and so do
   the tools that run an operation by hand. None of them can be locked out.
-* a permit, which the daemon gives for all other reasons (`crm.daemon.observers.unit_guards`). systemd looks for it at
+* a permit, which the daemon gives for all other reasons (`crm.daemon.executor.unit_guards`). systemd looks for it at
   each start, so it needs no reload.
 
 The condition has no `|`, because systemd would join it with such conditions of the unit itself.
@@ -76,9 +76,9 @@ class Guards:
         found = (each for each in files if presence.exists(each))
         return {each.parent.name.removesuffix(".d"): each.read_text("utf-8", "replace") for each in found}
 
-    def arrange(self, owners: Mapping[str, Collection[str]]) -> bool:
-        """Guard exactly these units, each for its owners. Return whether a file has changed."""
-        present, wanted = self.read(), {unit: format_start(names) for unit, names in owners.items()}
+    def arrange(self, owners: Mapping[str, Collection[str]], texts: Mapping[str, str] = frozendict()) -> bool:
+        """Guard exactly these units, each for its owners or with its text. Return whether a file has changed."""
+        present, wanted = self.read(), {**texts, **{unit: format_start(names) for unit, names in owners.items()}}
         for unit in present.keys() - wanted.keys():
             self.remove(unit)
         for unit, text in wanted.items():

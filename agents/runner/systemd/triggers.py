@@ -14,7 +14,7 @@ The same holds for a target. Its stop leaves the units running that it has pulle
 (systemd.target(5), systemd.unit(5)). So those that nothing else pulls in are stopped as well (`STOP_MEMBERS`).
 
 A monitor changes nothing, so a trigger that systemd starts at boot can still start the unit before the cluster has ever
-stopped it on this node. `self_starting` finds such units, and those that are enabled themselves. A member gives them a
+stopped it on this node. `self_starting` finds such units, and those that are enabled themselves. Each node gives them a
 guard (`agents.runner.systemd.guard`).
 """
 
@@ -65,8 +65,10 @@ Arguments: the target, all units that it pulls in.
 """
 LINK_FOLDERS: Final = (Path("/etc/systemd/system"), Path("/run/systemd/system"))
 """`systemctl enable` makes its links there."""
+RUNLEVELS: Final = tuple(Path(f"/etc/rc{level}.d") for level in "2345")
+"""It makes those of init scripts there."""
 _TIMEOUT_MS: Final = 10_000
-_PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy,WantedBy,RequiredBy"
+_PROPERTIES: Final = "Id,Names,ActiveState,UnitFileState,TriggeredBy,WantedBy,RequiredBy,SourcePath"
 
 
 def aliases(unit: Mapping[str, str]) -> list[str]:
@@ -88,9 +90,15 @@ def is_enabled(unit: Mapping[str, str]) -> bool:
     return any(presence.is_symlink(each / name) for each in _find_link_folders() for name in unit["Names"].split())
 
 
+def _is_enabled_script(unit: Mapping[str, str]) -> bool:
+    """Return whether an init script starts at boot. Its unit is always `generated` (systemd-sysv-generator(8))."""
+    is_script = "/init.d/" in unit.get("SourcePath", "")
+    return is_script and any(each.endswith(".target") for each in unit.get("WantedBy", "").split())
+
+
 def list_links() -> frozenset[Path]:
     """Return the links of `systemctl enable`. That is much cheaper than a question to systemd."""
-    return frozenset(link for each in _find_link_folders() for link in each.glob("*"))
+    return frozenset(link for each in (*_find_link_folders(), *RUNLEVELS) for link in each.glob("*"))
 
 
 def _find_link_folders() -> Iterator[Path]:
@@ -109,7 +117,7 @@ def self_starting(paths: AgentPaths, units: Collection[str]) -> dict[str, list[s
     found = {}
     for name, unit in shown.items():
         stopped = unit.get("ActiveState") not in ("active", "activating", "reloading")
-        sources = [unit.get("Id", name)] if is_enabled(unit) else []
+        sources = [unit.get("Id", name)] if is_enabled(unit) or _is_enabled_script(unit) else []
         for each in unit.get("TriggeredBy", "").split():
             trigger = triggers.get(each, {})
             if is_enabled(trigger) or (stopped and trigger.get("ActiveState") == "active"):

@@ -29,7 +29,7 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
     except EngineError as error:
         lack = HostProblem(Unmet.HOST_UNFIT, f"the containers of {unit.name} are unknown: {error}", item="engine")
         return replace(unit, obstacles=(*unit.obstacles, lack))
-    obstacles = [_of_policy(each) for each in fixed] if fixed and _podman_starts_them() else []
+    obstacles = []
     if not unit.running and (strays := [each.name for each in found if each.running]):
         cause = f"{', '.join(strays)} runs, although {unit.name} is inactive"
         remedy = "stop the container. Or start the unit, if the service belongs on this node"
@@ -77,7 +77,7 @@ def disarm(unit: Properties) -> None:
 
 
 async def _ask(named: Sequence[container_names.Named]) -> tuple[list[Container], list[Container]]:
-    """Return all containers, and those with a restart policy that their engine cannot change."""
+    """Return all containers, and those with a restart policy that only `boot_guard` can make harmless."""
     engines = Engines(os.environ, LIMIT_S)
     found = await engines.containers(named)
     armed = [each for each in found if each.starts_at_boot]
@@ -88,9 +88,3 @@ async def _ask(named: Sequence[container_names.Named]) -> tuple[list[Container],
 def _podman_starts_them() -> bool:
     shown = run("systemctl", "show", "--value", "--property=UnitFileState,WantedBy,RequiredBy", _AT_BOOT).split()
     return any(each.startswith("enabled") or "." in each for each in shown)
-
-
-def _of_policy(container: Container) -> HostProblem:
-    cause = f"podman starts {container.name} at boot (--restart={container.policy}), so it can run on two nodes"
-    remedy = "create it again without a restart policy, or end all such starts"
-    return HostProblem(Unmet.STARTS_ITSELF, cause, remedy, f"systemctl disable {_AT_BOOT}", item=container.name)

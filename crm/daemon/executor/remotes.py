@@ -23,9 +23,10 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.types import OcfCode, Operation, OperationResult, Standard
 from crm.api.server import ApiServer, Call, Peer
-from crm.cib import connections
+from crm.cib import connections, protected_units
 from crm.cib.history import is_pending
 from crm.cib.options import RESOURCE_META
+from crm.cib.settings import Reader
 from crm.core.controller import properties, remote
 from crm.core.controller.messages import Order
 from crm.core.remote_link import effects, events, frames
@@ -91,7 +92,7 @@ class Line:
     """The result of the latest operation of the connection."""
     secrets: set[tuple[str, str]] = field(default_factory=set)
     """The secret parameters, each with its resource, that orders to the machine have needed."""
-    resources: str = ""
+    resources: frames.Frame | None = None
     """The outline that the stream has carried last."""
 
     def send(self, frame: frames.Frame) -> None:
@@ -109,7 +110,7 @@ class Remotes:
         self._tasks = Tasks(node.broken)
         self._pinging = False
         """Whether a task sends pings to the connected remote nodes."""
-        self._resources: str | None = None
+        self._resources: frames.Frame | None = None
         """Outline of the configured resources, for the remote nodes. None after a change of the configuration."""
         node.peers.handler("remote_connected", self._is_connected_for_peer)
 
@@ -245,7 +246,7 @@ class Remotes:
     def _close(self, line: Line) -> None:
         if line.stream is not None:
             self._tasks.start(line.stream.close())
-        line.stream, line.resources = None, ""
+        line.stream, line.resources = None, None
         line.attempt += 1
 
     async def _await_join(self, line: Line, limit_ms: int) -> None:
@@ -357,10 +358,12 @@ class Remotes:
 
     def _tell_resources(self, line: Line) -> None:
         if self._resources is None:
-            self._resources = outline(self._node.cib.document)
+            document = self._node.cib.document
+            units = [each.encode() for each in protected_units.read(Reader.agreed(document, epoch_s()))]
+            self._resources = {"do": "resources", "xml": outline(document), "units": units}
         if self._resources != line.resources:
             line.resources = self._resources
-            line.send({"do": "resources", "xml": self._resources})
+            line.send(self._resources)
 
     def on_status(self, document: etree._Element) -> None:
         """Ask remote nodes to report again if a client's change of the status section says that they are

@@ -14,9 +14,13 @@ from agents.common.ipc.errors import ApiError
 from crm import __version__
 from crm.api.client import MAX_REASON
 from crm.api.server import Call
+from crm.cib import protected_units
+from crm.cib.settings import Reader
 from crm.core.events import follow, given_reasons, select
 from crm.daemon.auth.access import name_of
 from crm.daemon.base import clock
+from crm.daemon.base.clock import epoch_s
+from crm.daemon.executor.unit_guards import UnitGuards
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.agentlog import AgentLog
 from crm.daemon.observers.alert_checks import AlertChecks
@@ -31,7 +35,6 @@ from crm.daemon.observers.node_health import NodeHealth
 from crm.daemon.observers.node_tests import NodeTests
 from crm.daemon.observers.package_waits import PackageWaits
 from crm.daemon.observers.timer_runs import TimerRuns
-from crm.daemon.observers.unit_guards import UnitGuards
 from crm.daemon.observers.volume_guard import VolumeGuard
 from crm.daemon.observers.window_checks import WindowChecks
 
@@ -72,7 +75,7 @@ class Observers:
         self._timer_runs = TimerRuns(node)
         node.journal.listeners.append(self._timer_runs.on_record)
         node.executing.preparations.append(self._timer_runs.before_start)
-        self._volumes, self._units = VolumeGuard(node), UnitGuards(node)
+        self._volumes, self._units = VolumeGuard(node), UnitGuards(settings.node_name, node.executing, self._read_units)
         node.executing.guards += [self._volumes, self._units, self._conditions]
         node.executing.reconfigured.append(self._units.on_configuration)
         node.executing.listeners.append(self._units.on_result)
@@ -83,6 +86,10 @@ class Observers:
         node.api.method("events.remark", self.events_remark)
         node.api.method("events.request", self.events_request)
         node.peers.handler("events", self._events_for_peer)
+
+    def _read_units(self) -> list[protected_units.ProtectedUnit] | None:
+        node = self.node
+        return protected_units.read(Reader.agreed(node.cib.document, epoch_s())) if node.controller.synced else None
 
     async def start(self) -> None:
         """Start the availability record, and the HTTP server for metrics if one is configured."""

@@ -28,6 +28,7 @@ from agents.common.ipc.errors import ApiError
 from agents.common.linux import presence
 from agents.runner.core import Runner
 from crm.cib.inventory import Inventory
+from crm.cib.protected_units import ProtectedUnit
 from crm.core.controller.types import OperationReport
 from crm.core.executor.statefiles import replace_file
 from crm.core.remote_link import frames
@@ -67,6 +68,8 @@ class Machine:
 
         Empty if no member has connected since the machine was booted.
         """
+        self.units: list[ProtectedUnit] | None = None
+        """The units that are resources. None until a member has named them."""
         self._stream: Stream | None = None
         self._open: set[str] = set()
         """Transition keys of the orders that were taken and have had no report."""
@@ -176,6 +179,8 @@ class Machine:
             case "forget":
                 self.executing.forget(str(frame["resource"]), frame["entry"])
             case "resources":
+                # A member of 0.6.0 names no units. Their guards go, because nothing would permit a start.
+                self.units = [ProtectedUnit.decode(each) for each in frame.get("units", ())]
                 self.executing.on_configuration(Inventory.of(etree.fromstring(frame["xml"])))
             case "tell":
                 stream.send({**self._knowledge(), "do": "taken", "fresh": False})

@@ -10,6 +10,7 @@ from crm.config.certificates import Credentials, Identity
 from crm.core.executor.statefiles import boot_identity
 from crm.core.remote_link.channel import Listener, Stream
 from crm.daemon.base.host import runner_for
+from crm.daemon.executor.unit_guards import UnitGuards
 from crm.daemon.remote.machine import LONELY_S, Machine
 
 FORWARDED: Final = (
@@ -28,6 +29,11 @@ class RemoteServer:
         self.machine = Machine(
             own.identity.name, run_dir, runner_for(run_dir, ocf_root), boot_identity(), _broken, lonely_s
         )
+        executing = self.machine.executing
+        self._units = UnitGuards(self.machine.name, executing, lambda: self.machine.units)
+        executing.guards.append(self._units)
+        executing.reconfigured.append(self._units.on_configuration)
+        executing.listeners.append(self._units.on_result)
         self._listener = Listener(own, self._serve)
         self._api = ApiServer(run_dir / "crm.sock")
         for method in FORWARDED:
@@ -48,6 +54,7 @@ class RemoteServer:
     async def close(self) -> None:
         await self._listener.stop()
         await self._api.close()
+        await self._units.close()
         await self.machine.executing.close()
 
     async def _serve(self, stream: Stream, who: Identity) -> None:

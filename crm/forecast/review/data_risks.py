@@ -22,7 +22,7 @@ from crm.admin.commands.risks import Risk
 from crm.admin.verbs.fence.fence_reach import not_fenceable, without_device
 from crm.cib import claims, xml
 from crm.cib.settings import Reader
-from crm.forecast.review import exclusive, self_starting
+from crm.forecast.review import exclusive
 from crm.forecast.review.advice import Advice, some
 from crm.forecast.review.collisions import collisions
 from crm.forecast.review.replicated import replicated
@@ -50,7 +50,6 @@ def added(base: etree._Element, root: etree._Element) -> Iterator[Risk]:
     """
     if _placed(base) == _placed(root):
         return
-    yield from self_starting.added(base, root)
     found = [each for each in _of_things(root) if each.endangers]
     new = _count(found) - _count(_of_things(base) if found else [])
     for each in found:

@@ -5,7 +5,6 @@ alone.
 """
 
 from collections.abc import Collection, Iterator
-from typing import Final
 
 from lxml import etree
 
@@ -13,20 +12,17 @@ from agents.common.foreign_text import command_line
 from agents.runner.systemd.triggers import self_starting
 from agents.runner.systemd.units import unit_name
 from agents.types import Standard
-from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.verbs.this_node import is_node, node_paths
 from crm.cib import claims, xml
+from crm.cib.protected_units import unit_of
 from crm.cib.report import ReportItem, Severity
 from crm.cib.settings import Reader
-
-_OF_SYSTEMD: Final = frozenset((Standard.SYSTEMD, Standard.SERVICE, Standard.LSB))
-"""Classes of resources that are units. systemd also makes a unit of each init script."""
 
 
 def own_unit(settings: Reader, primitive: etree._Element) -> str:
     """Return the full name of the unit that a primitive is; "" if it has an agent."""
     source = settings.definition(primitive)
-    return unit_name(source.get("type", "")) if source.get("class") in _OF_SYSTEMD else ""
+    return unit_of(source.get("class", ""), source.get("type", ""))
 
 
 def units_of(root: etree._Element, only: Collection[str] | None = None) -> dict[str, etree._Element]:
@@ -43,25 +39,6 @@ def units_of(root: etree._Element, only: Collection[str] | None = None) -> dict[
         elif source.get("class") == Standard.OCF:
             units |= dict.fromkeys(map(unit_name, claims.row_of(settings, element).units), element)
     return units
-
-
-def added(base: etree._Element, root: etree._Element) -> Iterator[Risk]:
-    """Yield a risk for each unit that an edit makes a resource, although each boot starts it.
-
-    The units of the class `systemd` get a guard against that.
-    """
-    settings, known = Reader(root), units_of(base)
-    new = {
-        unit: each
-        for unit, each in units_of(root).items()
-        if unit not in known and own_unit(settings, each) and settings.definition(each).get("class") != Standard.SYSTEMD
-    }
-    if not (new and is_node()):
-        return
-    for unit, sources in self_starting(node_paths(), new).items():
-        text = f"systemd also starts {unit} on a node that does not run the resource {new[unit].get('id')}."
-        safe = f"{command_line(('crm', 'protect', unit))}  (or on each node:  "
-        yield Risk(RiskCode.MULTIPLE_ACTIVE, "", text, f"{safe}{command_line(('systemctl', 'disable', *sources))})")
 
 
 def find(root: etree._Element, only: Collection[str] | None = None) -> Iterator[ReportItem]:

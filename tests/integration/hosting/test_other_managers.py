@@ -183,9 +183,6 @@ def test_the_containers_of_a_project_are_watched_and_never_run_twice(hosts):
     hosts.sh("n1", "systemctl start mall; echo 1 > /srv/Mall/uploads/order")
     protect, url = f"crm protect mall --ip {ip(hosts, 165)}", f"http://{ip(hosts, 165)}:8183/"
     hosts.sh("n1", "systemctl disable podman-restart")
-    hosts.sh("n2", "systemctl enable podman-restart")
-    assert "n2: podman starts mall-worker at boot" in hosts.sh("n1", protect, 1)
-    hosts.sh("n2", "systemctl disable podman-restart")
     said = hosts.sh("n1", f"{protect} 2>&1")
     assert "mall.service is watched through mall-web, mall-worker" in said and "--folder /srv/Mall/uploads" in said
 
@@ -233,6 +230,27 @@ podman restart -t 0 proxy
     hosts.sh("n1", "crm --wait resource stop fair")
     assert all(hosts.sh(node, "podman ps -q -f name=proxy") for node in ("n1", "n2"))
     hosts.everywhere("systemctl disable podman-restart; podman rm -f -t 0 proxy fair-extra")
+
+
+def test_podman_starts_only_the_other_containers_at_boot(hosts):
+    create = "podman create -t --restart=always --name {} localhost/mall:1"
+    hosts.everywhere(f"{create.format('kiosk')}; {create.format('other')}")
+    lines = ("Type=oneshot", "RemainAfterExit=yes", "KillMode=none", "ExecStart=/usr/bin/podman start kiosk")
+    unit(hosts, "kiosk", *lines, "ExecStop=/usr/bin/podman stop -t 0 kiosk")
+    hosts.configure("primitive kiosk systemd:kiosk\nlocation kiosk-home kiosk 100: n2")
+    hosts.wait_idle("n1")
+    hosts.sh("n1", "crm -F -w resource move kiosk n1 forever")
+
+    def has_guard():
+        return "guard" in hosts.sh("n2", "systemctl show -P DropInPaths podman-restart")
+
+    is_old = "--restart" not in hosts.sh("n2", "podman update --help")
+    hosts.wait(lambda: has_guard() == is_old, "the guard does not fit this podman")
+    hosts.sh("n2", "systemctl restart podman-restart")
+    assert hosts.sh("n2", "podman ps --format {{.Names}} -f name=kiosk -f name=other") == "other"
+
+    hosts.sh("n1", "crm -w resource stop kiosk && crm -F -w configure delete kiosk")
+    hosts.everywhere("podman rm -f -t 0 kiosk other")
 
 
 def test_a_container_takes_a_check(hosts):

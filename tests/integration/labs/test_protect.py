@@ -9,6 +9,8 @@ from conftest import LabCluster, make_labs
 from agents.runner.systemd import guard
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.target import read
+from crm.config import credentials
+from crm.config.certificates import Role
 from crm.shell.lab import cluster
 from crm.workflows.protect import release
 
@@ -432,3 +434,73 @@ def test_a_unit_that_was_configured_by_hand_gets_a_guard_where_it_is_enabled(sit
 
     site.sh("n1", "crm -w resource stop own && crm --force configure delete own")
     site.wait(lambda: not any(has_guard(site, node, "own") for node in site.lab.nodes), "a guard stays")
+
+
+SCRIPT = """#!/bin/sh
+### BEGIN INIT INFO
+# Provides: {0}
+# Required-Start:
+# Required-Stop:
+# Default-Start: 2 3 4 5
+# Default-Stop: 0 1 6
+### END INIT INFO
+. /lib/lsb/init-functions
+case $1 in
+start) start-stop-daemon --start --background --make-pidfile --pidfile /run/{0}.pid --exec /bin/sleep -- 9999 ;;
+stop) start-stop-daemon --stop --oknodo --remove-pidfile --pidfile /run/{0}.pid ;;
+status) status_of_proc -p /run/{0}.pid /bin/sleep {0} ;;
+esac
+"""
+
+
+@pytest.mark.extended
+@pytest.mark.parametrize("agent", ["lsb:elder", "service:senior", "service:junior"])
+def test_so_does_that_of_an_init_script_or_a_service(site: Site, agent: str) -> None:
+    name = agent.partition(":")[2]
+    if name == "junior":
+        site.install(f"{name}.service", WORKER + AT_BOOT)
+    else:
+        for node in site.lab.nodes:
+            write = f"cat > /etc/init.d/{name} && chmod +x /etc/init.d/{name} && systemctl daemon-reload"
+            site.sh(node, write, text=SCRIPT.format(name))
+    site.configure(f"primitive {name} {agent} op monitor interval=5s\nlocation {name}-home {name} 100: n1")
+    site.wait_idle("n1")
+    assert not has_guard(site, "n2", name)
+    site.sh("n2", f"systemctl enable {name}")
+    site.wait(lambda: has_guard(site, "n2", name), "the spare has no guard")
+    assert_skipped(site, "n2", name)
+
+    site.sh("n1", f"crm -w resource move {name} n2 forever")
+    assert (site.place(name), site.shows("n2", name, "ActiveState")) == ("n2", ["active"])
+    site.sh("n1", f"crm -w resource stop {name}")
+    assert_skipped(site, "n2", name)
+    site.sh("n1", f"crm --force configure delete {name}")
+    site.wait(lambda: not has_guard(site, "n2", name), "the guard stays")
+
+
+@pytest.mark.extended
+def test_a_remote_node_guards_its_units_too(site: Site) -> None:
+    """The machine n2 leaves the cluster for a while, and serves as the remote node r1."""
+    site.install("far.service", WORKER + AT_BOOT)
+    credentials.write(file := site.lab.folder / "r1.pem", credentials.issue(site.lab.keys, "r1", Role.REMOTE))
+    site.sh("n2", "systemctl stop vigild")
+    daemon = f"{site.lab.python} -m crm.daemon.remote --credentials {file} --run-dir /run/r1"
+    site.sh("n2", f"systemd-run --unit vigil-remote {daemon}")
+    site.configure(
+        "primitive r1 ocf:pacemaker:remote params server=n2\nprimitive far systemd:far\nlocation far-home far 100: n1"
+    )
+    site.wait_idle("n1")
+    site.sh("n2", "systemctl enable far")
+    site.wait(lambda: has_guard(site, "n2", "far"), "the remote node has no guard")
+    assert_skipped(site, "n2", "far")
+
+    site.sh("n1", "crm -F -w resource move far r1 forever")
+    assert site.place("far") == "r1"
+    assert_restarts(site, "n2", "far")
+    site.sh("n1", "crm -w resource stop far")
+    assert_skipped(site, "n2", "far")
+    site.sh("n1", "crm -F -w configure delete far")
+    site.wait(lambda: not has_guard(site, "n2", "far"), "the guard stays")
+    site.sh("n1", "crm -F -w resource stop r1 && crm -F -w configure delete r1")
+    site.sh("n2", "systemctl stop vigil-remote && systemctl start vigild")
+    site.wait_formed()

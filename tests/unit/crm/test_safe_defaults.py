@@ -30,7 +30,6 @@ from crm.admin.editing.grammar.statements import parse
 from crm.admin.verbs import attributes
 from crm.admin.verbs.resources import state_in
 from crm.cib import xml
-from crm.forecast.review import self_starting
 from crm.health.codes import ROWS, Code
 from crm.health.row import Heading, Impact
 from crm.policy import inject
@@ -172,12 +171,6 @@ class Repeating(io.StringIO):
         return self.getvalue()
 
 
-def with_enabled_unit(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
-    monkeypatch.setattr(self_starting, "is_node", lambda: True)
-    monkeypatch.setattr(self_starting, "self_starting", lambda _, units: {each: [each] for each in units})
-    return model.Cluster(monkeypatch)
-
-
 def with_bundle(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
     bundle = "bundle db podman image=db replicas=2 promoted-max=1 network control-port=3121 primitive data"
     cluster = model.Cluster(monkeypatch, f"primitive data ocf:heartbeat:redis\n{bundle}")
@@ -272,7 +265,6 @@ TWICE = (
     edit(MYSQL, "primitive again ocf:heartbeat:mysql"),
     edit(MYSQL, "clone all db"),
     Refuses("multiple-active", "configure load replace -", with_renaming_in_maintenance),
-    Refuses("multiple-active", "configure primitive mail service:mail", with_enabled_unit),
     Refuses("multiple-active", CONTAINER, with_node_off),
 )
 LEFT_BEHIND = (

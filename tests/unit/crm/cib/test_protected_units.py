@@ -1,5 +1,7 @@
 """Which units need a guard, and when people may start them on any node."""
 
+import json
+
 import pytest
 
 from crm.admin.editing.configuration import Configuration, Mode
@@ -24,7 +26,7 @@ def configure(text: str, *, protect: bool = True) -> Configuration:
 
 
 def find(site: Configuration, node: str = "n1") -> list[ProtectedUnit]:
-    return protected_units.find(Reader(site.root), node)
+    return protected_units.select(protected_units.read(Reader(site.root)), node)
 
 
 def test_a_protected_unit_may_start_beside_any_member_of_its_group() -> None:
@@ -64,6 +66,17 @@ def test_a_node_on_which_the_cluster_does_not_look_keeps_its_unit(discovery: str
 )
 def test_people_may_start_a_unit_that_the_cluster_leaves_alone_everywhere(text: str, is_unmanaged: bool) -> None:
     assert [each.is_unmanaged for each in find(configure(text))] == [is_unmanaged]
+
+
+@pytest.mark.parametrize("agent", ["service:mail", "lsb:mail", "lsb:mail.sh"])
+def test_an_init_script_has_a_unit_that_is_guarded_where_it_is_enabled(agent: str) -> None:
+    site = configure(f"primitive a {agent} meta multiple-active=stop_unexpected\ngroup g a", protect=False)
+    assert [(each.name, each.is_by_hand) for each in find(site)] == [("mail.service", True)]
+
+
+def test_a_remote_node_gets_the_same_units() -> None:
+    units = protected_units.read(Reader(configure("location l shop resource-discovery=never 0: n1").root))
+    assert [ProtectedUnit.decode(json.loads(json.dumps(each.encode()))) for each in units] == units
 
 
 def test_a_unit_on_its_way_back_to_systemd_has_no_guard() -> None:

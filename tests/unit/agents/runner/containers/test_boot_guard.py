@@ -7,6 +7,7 @@ import pytest
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, PODMAN, Named
 from agents.runner.containers.engine import Container
+from agents.runner.systemd.guard import Guards
 from agents.services.units import containers
 from agents.services.units.facts import Unit
 
@@ -102,6 +103,19 @@ def test_podman_is_asked_before_it_starts_containers_at_boot(disk, monkeypatch):
     assert not disarmed(disk)  # Docker's container of that name is another one.
     assert (disk / "podman.changes").read_text() == "update --restart=no c1\n"
     assert not list(disk.rglob("vigil-*"))
+
+
+def test_an_old_podman_starts_only_the_containers_that_its_guard_does_not_name(disk, monkeypatch):
+    (disk / "podman").write_text(
+        PODMAN_MOCK.replace("ps*cache*)", "ps*restart-policy=always*) echo c1 c2 ;;\nps*cache*)")
+    )
+    (disk / "podman").chmod(0o755)
+    monkeypatch.setenv("PATH", str(disk))
+    monkeypatch.setattr(boot_guard.os, "execvp", lambda _, words: started.extend(words))
+    started, texts = [], boot_guard.format_for_podman([Named(PODMAN, "cache")])
+    Guards(disk).arrange({}, texts)
+    boot_guard.start_others(*texts)
+    assert started == ["podman", "start", "c2"]
 
 
 def test_a_guard_that_0_5_0_has_written_runs_this_installation_after_the_upgrade(disk):

@@ -63,7 +63,7 @@ def test_a_wizard_protects_its_unit_under_the_former_names(wizard, values, unit,
     else:
         nodes.configure(wizards.add_statements(recipes.named(wizard), values).fill(values))
     assert nodes.edit.root.xpath("configuration/resources//*[self::group or self::primitive]/@id") == names
-    assert [each.name for each in protected_units.find(Reader(nodes.edit.root), "n1") if not each.is_by_hand] == [unit]
+    assert [each.name for each in protected_units.read(Reader(nodes.edit.root)) if not each.is_by_hand] == [unit]
 
 
 def test_a_server_with_a_file_of_its_own_keeps_its_agent() -> None:

@@ -1,8 +1,8 @@
 """Keeps this node's guards of protected units (`agents.runner.systemd.guard`) as the configuration wants them.
 
-Theory of operation. Each member does that for itself, after each change and each join. So it also covers a node that
+Theory of operation. Each node does that for itself, after each change and each join. So it also covers a node that
 was off or is new, and the services of an earlier release. A configuration that the node has only read from its disk
-changes nothing, because it may be old.
+changes nothing, because it may be old. A remote node gets the units from the member that is connected to it.
 
 A unit has a permit while any member of its group runs here. Then a socket can start its service, a unit can pull in a
 later one, and a copy that the cluster has found running can be restarted. It also has one while it is unmanaged.
@@ -11,28 +11,33 @@ Only a probe waits for them. So they are in place when the cluster has taken a s
 
 A unit that was configured by hand gets a guard once systemd would start it here by itself, and keeps it while it is a
 resource. The node on which it runs has no probes, so a watch of its own finds that. No probe waits for such a guard.
+
+`podman-restart.service` has a guard of its own if podman cannot switch off the restart policies of a unit's containers.
 """
 
 import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Mapping
+from contextlib import suppress
+from dataclasses import replace
 from functools import partial
 from typing import Final
 
 from agents.common.process.daemon_thread import in_loose_thread
+from agents.runner.containers import boot_guard
+from agents.runner.containers.container_names import PODMAN, Named
+from agents.runner.containers.engine import EngineError
 from agents.runner.host import StepError, run
 from agents.runner.systemd import parts, triggers
 from agents.runner.systemd.guard import Guards
 from agents.runner.systemd.shutdown_order import runs_as_unit
-from agents.runner.systemd.units import forget_start, unit_name
-from agents.types import OcfCode, Operation, OperationResult, Standard
+from agents.runner.systemd.units import forget_start
+from agents.types import OcfCode, Operation, OperationResult
 from crm.cib import protected_units
 from crm.cib.protected_units import ProtectedUnit
-from crm.cib.settings import Reader
-from crm.daemon.base.clock import epoch_s
 from crm.daemon.base.tasks import Tasks
-from crm.daemon.node.assembly import Node
+from crm.daemon.executor.local import LocalExecutor
 
 JOIN_S: Final = 0.5
 """Pause while this node waits for the cluster's configuration."""
@@ -50,14 +55,24 @@ _log = logging.getLogger("vigil.executor")
 
 
 class UnitGuards:
-    """One member's part. It does nothing outside the unit of a daemon, where the machine may belong to another one."""
+    """One node's part. It does nothing outside the unit of a daemon, where the machine may belong to another one.
 
-    def __init__(self, node: Node) -> None:
-        self._node, self._guards = node, Guards()
+    `configured` returns all units, or None while the node lacks the cluster's configuration.
+    """
+
+    def __init__(
+        self, node: str, executing: LocalExecutor, configured: Callable[[], list[ProtectedUnit] | None]
+    ) -> None:
+        self._node, self._executing, self._configured, self._guards = node, executing, configured, Guards()
         self._tasks = Tasks(lambda error: _log.error("internal error about guards: %r", error, exc_info=error))
-        self._is_on = node.executing.runner.has_systemd and runs_as_unit()
+        self._is_on = executing.runner.has_systemd and runs_as_unit()
         self._units: list[ProtectedUnit] | None = None
         """None until this node has the cluster's configuration."""
+        self._resources: set[str] = set()
+        """All units that are resources, also those that can have no guard."""
+        self._can_disarm: bool | None = None
+        """Whether podman can switch a restart policy off. None until it has answered."""
+        self._has_podman = self._is_on and executing.runner.containers.engines(SYSTEMCTL_S).answers(PODMAN)
         self._is_outdated = True
         self._here: set[str] = set()
         """The resources that run here, or may."""
@@ -106,6 +121,8 @@ class UnitGuards:
         if is_absent and (unit := self._find_unit(operation)) and forget_start(unit):
             self._needs_reload = True
             self._work_soon()
+        elif operation.action == "monitor" and self._has_podman and _unit_of(operation):  # It has read the unit anew.
+            self._work_soon()
         self._permit()
 
     async def close(self) -> None:
@@ -113,8 +130,7 @@ class UnitGuards:
 
     def _find_unit(self, operation: Operation) -> str:
         """Return the protected unit of an operation; "" if it has none."""
-        unit = unit_name(operation.agent.type) if operation.agent.standard == Standard.SYSTEMD else ""
-        return unit if unit in self._names else ""
+        return unit if (unit := _unit_of(operation)) in self._names else ""
 
     @property
     def _names(self) -> set[str]:
@@ -126,13 +142,12 @@ class UnitGuards:
         return {each.name for each in self._units or () if each.is_by_hand}
 
     def _read(self) -> None:
-        node = self._node
-        if not (self._is_outdated and node.controller.synced):
+        if not self._is_outdated or (units := self._configured()) is None:
             return
         if self._units is None:
-            self._here.update(node.executing.core.active_resources())
+            self._here.update(self._executing.core.active_resources())
         before, self._is_outdated = self._names, False
-        self._units = protected_units.find(Reader.agreed(node.cib.document, epoch_s()), node.settings.node_name)
+        self._units, self._resources = protected_units.select(units, self._node), {each.name for each in units}
         self._self_starting = before & self._by_hand
         self._leaving = (self._leaving | before) - self._names
         self._permit()
@@ -141,7 +156,7 @@ class UnitGuards:
 
     async def _watch(self) -> None:
         """Find the units that were configured by hand, and that systemd would start by itself."""
-        paths, looks = self._node.executing.runner.paths, 0
+        paths, looks = self._executing.runner.paths, 0
         # `systemctl enable` makes its links before it tells systemd. So each change leads to two questions.
         seen: deque[object] = deque([None, None], maxlen=2)
         while self._by_hand:
@@ -194,14 +209,31 @@ class UnitGuards:
         found = {unit: known for unit, known in self._parts.items() if unit in units}
         for unit in units - found.keys():
             found[unit] = await in_loose_thread(partial(find_parts, unit, _show))
-        resources = protected_units.list_all(Reader(self._node.cib.document)) if any(found.values()) else set()
-        has_changed = await in_loose_thread(partial(self._guards.arrange, assign_owners(found, resources)))
+        owners, others = assign_owners(found, self._resources), await self._guard_podman()
+        has_changed = await in_loose_thread(partial(self._guards.arrange, owners, others))
         if has_changed or self._needs_reload:
             self._needs_reload = False
             await in_loose_thread(partial(run, "systemctl", "daemon-reload", limit_s=SYSTEMCTL_S))
         self._parts = found
         self._leaving -= leaving
         self._permit()
+
+    async def _guard_podman(self) -> dict[str, str]:
+        """Return the guard of the unit with which podman starts containers at boot, if that needs one."""
+        containers = self._executing.runner.containers
+        engines, named = containers.engines(SYSTEMCTL_S), set[Named]()
+        self._has_podman = engines.answers(PODMAN)
+        for unit in self._units or () if self._has_podman and not self._can_disarm else ():
+            own = await containers.known(unit.name) if unit.name.endswith(".service") else ()
+            named |= {replace(each, engine=PODMAN) for each in own if engines.behind(each.engine) == PODMAN}
+        if named and self._can_disarm is None:
+            with suppress(EngineError):  # A needless guard does no harm.
+                self._can_disarm = await containers.engines(PROBE_S).can_disarm(PODMAN)
+        return boot_guard.format_for_podman(named) if named and not self._can_disarm else {}
+
+
+def _unit_of(operation: Operation) -> str:
+    return protected_units.unit_of(operation.agent.standard, operation.agent.type)
 
 
 def find_parts(unit: str, show: Callable[[str], parts.Properties]) -> frozenset[str]:
