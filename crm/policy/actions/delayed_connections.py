@@ -69,17 +69,14 @@ def _await_remote_sources(plan: Plan) -> None:
 
 def _await_guest_sources(plan: Plan, colocations: Iterable[Colocation]) -> None:
     """Probe the target of a live migration with an unknown source only when no guest may be sending unseen."""
-    guests = [node for node in plan.state.nodes if node.is_guest]
-    for leaf in plan.state.all_resources if guests else ():
-        # A container does not run in a guest.
-        if not isinstance(leaf, Primitive) or leaf.launched or not (probes := _probes_on_target(plan, leaf)):
-            continue
-        _, possible = _needs(plan, colocations)
-        for guest, probe in product(guests, probes):
-            container = plan.container_of(guest)
-            # A guest that needs the resource does not contain it, and its connection would wait for the probe.
-            if container is None or leaf in _reachable(possible, container):
-                continue
+    guests = {node: rsc for node in plan.state.nodes if node.is_guest and (rsc := plan.container_of(node))}
+    # A container does not run in a guest.
+    leaves = (each for each in (plan.state.all_resources if guests else ()) if isinstance(each, Primitive))
+    awaited = {leaf: probes for leaf in leaves if not leaf.launched and (probes := _probes_on_target(plan, leaf))}
+    possible = _needs(plan, colocations)[1] if awaited else {}
+    for (guest, container), (leaf, probes) in product(guests.items(), awaited.items()):
+        # A guest that needs the resource does not contain it, and its connection would wait for the probe.
+        for probe in () if leaf in _reachable(possible, container) else probes:
             if probe.node is not None and not probe.node.is_remote:
                 _await_guest(plan, guest, container, leaf, probe)
             elif probe.node is not guest and not guest.seen and guest not in leaf.history:
