@@ -54,8 +54,7 @@ def machine(check: Check) -> Result:
         result,
         obstacles=(*result.obstacles, *obstacles),
         written=_local_firmware(check, found),
-        # The definition names all places at once. Without an answer, the places of the last check still count.
-        observed_s=0 if check.given["active"] and (found.firmware or not found.obstacles) else None,
+        observed_s=_observed_s(check, found),
         shared=shared | ({"the processor": found.processor} if live else {}),
         stamps={**result.stamps, **stamps("/etc/libvirt/qemu/autostart", "/etc/libvirt/qemu/networks/autostart")},
     )
@@ -69,6 +68,11 @@ def _local_firmware(check: Check, found: Fitness) -> list[str]:
     if not check.given["active"] or check.given.get("cloned"):
         return []
     return [path for path, text in found.firmware.items() if text == LOCAL and not _is_provided(check, path)]
+
+
+def _observed_s(check: Check, found: Fitness) -> int | None:
+    """Return None if the places of the last check still count. Otherwise the definition has named all at once."""
+    return 0 if check.given["active"] and (found.firmware or not found.obstacles) else None
 
 
 def domain(check: Check) -> Result:
