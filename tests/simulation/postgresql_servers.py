@@ -284,6 +284,8 @@ ANSWERS = {
     "IDENTIFY_SYSTEM": lambda own, _: [[str(DATABASE), str(own.timeline)]],
     "SHOW data_directory": lambda own, _: [[str(own.path)]],
     "SHOW hba_file": lambda own, _: [[str(own.path / "pg_hba.conf")]],
+    "SHOW ssl": lambda *_: [["off"]],
+    "current_setting('ssl_cert_file')": lambda *_: [["*", "", "off"]],
     "superuser_reserved_connections": lambda *_: [["f", "", "", ""]],
     "lc_messages": lambda *_: [["C", "t"]],
     "pg_conf_load_time()": lambda own, _: [[str(own.loads), "on", "on"]],
