@@ -214,7 +214,7 @@ def list_states(messages: list[dict[str, Any]], finding: str) -> list[str]:
 
 
 EXPOSED = ("traffic-readable", "open-to-everybody")
-"""The findings of a database from 0.6.0."""
+"""The findings of a database or a volume from 0.6.0."""
 
 
 def is_judged(message: dict[str, Any], opened: list[str]) -> bool:

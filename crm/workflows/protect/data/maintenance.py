@@ -96,13 +96,12 @@ def repair(target: Target, configuration: Configuration, name: str) -> Work:
         raise pair.refusal(*problems)
     if pair.is_split:
         raise pair.refusal(f"its copies have different changes; choose one:  {pair.line('keep', 'NODE')}")
-    volumes = {node: each.volume for node, each in pair.gauges.items() if each.volume and each.volume.is_tunnelled}
-    if len(volumes) == 1 or any(each.bypasses_tunnel for each in pair.gauges.values()):
+    if pair.has_half_a_tunnel:
         return rewiring.plan(target, configuration.base, name).added_to(Work(pair.parts.service, pair.line("repair")))
     steps = ["Both nodes attach their disks and connect, as far as that is not so."]
     actions = [pair.changing(f"Connect {node}.", node, "connect") for node in pair.gauges]
-    if volumes:  # A node may have lost its key.
-        actions.insert(0, ways.opening(volumes))
+    if pair.tunnelled:  # A node may have lost its key.
+        actions.append(ways.opening(pair.tunnelled))
     questions = []
     if different := [copy for copy in map(pair.copy, pair.gauges) if copy and copy.state == State.DIFFERS]:
         if not (home := pair.primary):

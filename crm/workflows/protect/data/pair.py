@@ -8,7 +8,7 @@ from lxml.etree import _Element
 
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import resource_of
-from agents.storage.drbd.facts import Gauge, Order
+from agents.storage.drbd.facts import Gauge, Order, Volume
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.replicas.replication import size_text
 from crm.admin.verbs.resources import state_in, state_of
@@ -79,6 +79,16 @@ class Pair:
     @property
     def is_connected(self) -> bool:
         return all(copy is not None and copy.state not in _APART for copy in map(self.copy, self.parts.nodes))
+
+    @property
+    def tunnelled(self) -> dict[str, Volume]:
+        """The parts that have a tunnel, by their nodes."""
+        return {node: each.volume for node, each in self.gauges.items() if each.volume and each.volume.is_tunnelled}
+
+    @property
+    def has_half_a_tunnel(self) -> bool:
+        """Whether a change of the way was interrupted, or somebody has led DRBD past its tunnel."""
+        return len(self.tunnelled) == 1 or any(each.bypasses_tunnel for each in self.gauges.values())
 
     @property
     def bans(self) -> list[DrbdBan]:
