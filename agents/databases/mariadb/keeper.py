@@ -194,9 +194,8 @@ class Keeper(DatabaseKeeper):
         self._notice(condition, known.record, view.present, self._lead.invitation, instance.copy.streaming)
         self._explain(view, known, instance.copy, condition, score)
         self._show(known, condition)
-        if (
-            shown := self._server.access.shown
-        ):  # It comes first, because a standby follows as soon as it has the report.
+        # It comes first, because a standby follows as soon as it has the report.
+        if shown := self._server.access.shown:
             certificates.tell(self._cluster, view, self._given.instance, shown)
         self._cluster.date_failure(view, self._server.answers.silence() if instance.failure else None)
         self._cluster.publish(view, report, condition, score, details, self._warnings(), self._sight[0])

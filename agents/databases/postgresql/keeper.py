@@ -218,9 +218,8 @@ class Keeper(DatabaseKeeper):
             self._sight = self._see(known).text(), self._clock.steady_s()
         self._explain(view, known, instance.copy, condition, score)
         self._show(known, condition)
-        if (
-            shown := self._server.access.shown
-        ):  # It comes first, because a standby follows as soon as it has the report.
+        # It comes first, because a standby follows as soon as it has the report.
+        if shown := self._server.access.shown:
             certificates.tell(self._cluster, view, self._given.instance, shown)
         self._cluster.date_failure(view, self._server.answers.silence() if instance.failure else None)
         self._cluster.publish(view, report, condition, score, details, warnings, self._sight[0])

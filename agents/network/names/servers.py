@@ -90,9 +90,8 @@ class NameServers:
         if (alias := _find(answer.answer, "CNAME", self._name)) and not self._is_from_wildcard():
             raise DnsError(f"{name} is an alias of {_plain(alias[0].target)}; expected a name without a CNAME record")
         asked = self._name
-        while asked != dns.name.root and _find(
-            answer.answer, "CNAME", asked
-        ):  # Its SOA record is of the target's zone.
+        # The SOA record in the answer about an alias is of the target's zone.
+        while asked != dns.name.root and _find(answer.answer, "CNAME", asked):
             asked = asked.parent()
             answer = self._look_up(asked, "SOA")
         soa = _find((*answer.answer, *answer.authority), "SOA")
