@@ -54,6 +54,10 @@ class Exposure:
         return Finding(self.code, Level.WARNING, self.resource, self.cause, remedy)
 
 
+def read(state: ClusterState) -> list[Finding]:
+    return [each.finding for each in find(state)]
+
+
 def find(state: ClusterState) -> list[Exposure]:
     return [each for finder in FINDERS for each in finder(state)]
 

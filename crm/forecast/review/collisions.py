@@ -50,7 +50,7 @@ def collisions(cib: etree._Element) -> Iterator[Advice]:
     if not contested and not mirrored:
         return
     apart = _separation(cib)
-    stopped = {each.get("id") for each in cib.iterfind("*/resources//primitive") if is_stopped(settings, each)}
+    stopped = _list_stopped(settings)
     for mirror, owner, folder in mirrored:
         if not apart(mirror, owner):
             yield Advice(
@@ -73,6 +73,11 @@ def collisions(cib: etree._Element) -> Iterator[Advice]:
                 f"{some(names)} have the same {kind.replace('-', ' ')}, {thing}: {harm}; give each its own",
                 endangers=(thing,) * len(users) if meet and kind not in _ONLY_DISTURBING else (),
             )
+
+
+def _list_stopped(settings: Reader) -> set[str]:
+    primitives = settings.document.iterfind("*/resources//primitive")
+    return {each.get("id", "") for each in primitives if is_stopped(settings, each)}
 
 
 def _contested(settings: Reader) -> Iterator[tuple[Kind, str, _Owners]]:

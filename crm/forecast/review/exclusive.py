@@ -102,11 +102,14 @@ def used_twice(cib: etree._Element) -> Iterator[Advice]:
                 f"use it without a clone{thing.advice}",
                 endangers=(thing.same,) if thing.is_vital and not is_shared and not _has_one_host(cib, [name]) else (),
             )
-    twice = {thing: names for thing, names in users.items() if len(names) > 1}
-    together = Dependencies(cib) if twice else None
-    for thing, names in twice.items():
-        if together is None:
-            continue
+    if twice := {thing: names for thing, names in users.items() if len(names) > 1}:
+        yield from _of_rivals(cib, twice, active)
+
+
+def _of_rivals(cib: etree._Element, users: dict[Thing, list[str]], active: dict[Thing, list[str]]) -> Iterator[Advice]:
+    """Yield the advice about things with several users. `active`: those of the users that can do harm."""
+    together = Dependencies(cib)
+    for thing, names in users.items():
         if not _always_together(together, names):
             other_way = "delete one of them" if thing.kind in _ONE_OWNER else "put them into one group"
             rivals = active.get(thing, [])

@@ -176,7 +176,7 @@ class Results:
                 yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, remedy, path=path)
                 continue
             # After a move, only a person knows whose files count. An application must not decide that, either.
-            if len(nodes) > 1 or any(self._runs(name, each.node) for each in checks if each.node not in nodes):
+            if self._has_moved(checks, nodes):
                 remedy, source = f"{_FOLLOW}, name the node whose files count", "NODE"
             else:
                 remedy, source = _FOLLOW, "" if path in results[writers[0]].chosen else nodes[0]
@@ -185,6 +185,12 @@ class Results:
             if folder := results[writers[0]].project_folder:  # Only this command knows the volumes of a project.
                 remedy, command = _FOLLOW, command_line(("crm", "protect", "--compose", folder))
             yield replace(writers[0], node=""), HostProblem(Unmet.STATE_STAYS, cause, remedy, command, path)
+
+    def _has_moved(self, checks: Sequence[Checked], writers: Sequence[str]) -> bool:
+        """Return whether a service has written on several nodes, or now runs on another one than its data."""
+        return len(writers) > 1 or any(
+            self._runs(each.subject, each.node) for each in checks if each.node not in writers
+        )
 
     def _following(self, service: str, path: str, source: str, *, has_drbd: bool) -> str:
         """Return the command that lets a place follow. The proposal adds it to a volume, or makes one if it can.

@@ -97,7 +97,7 @@ def read(state: ClusterState, about: StatusAnswer, *, quorate: bool, live: bool)
     found.extend(
         promotion.read(state, {each.subject for each in found if each.code in ROWS[Code.NO_PROMOTABLE_STANDBY].becomes})
     )
-    found.extend(each.finding for each in exposures.find(state))
+    found.extend(exposures.read(state))
     found.extend(routes.read(state))
     found.extend(names.read(state))
     found.extend(maintenance_pages.read(state))

@@ -8,7 +8,7 @@ Nothing is stored about the progress. A repeated command finds what is still exp
 """
 
 import time
-from collections.abc import Callable, Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping, Sequence
 from functools import partial, reduce
 from typing import Final
 
@@ -57,6 +57,11 @@ def plan(target: Target, configuration: Configuration, request: Request) -> Work
         raise VerbError(NOT_SO, "\n".join(obstacles))
     for edit in filter(None, (each.edit for each in works)):
         edit(configuration.root)
+    return _join(line, works, obstacles, wanted)
+
+
+def _join(line: str, works: Sequence[Work], obstacles: Sequence[str], wanted: Sequence[Exposure]) -> Work:
+    """Return one work that performs those of all services in turn."""
     reports = [Report((), tuple(obstacles))]
     return Work(
         _NAME,
