@@ -123,7 +123,8 @@ def hand_over_the_key(site):
     site.sh("n1", "setsid crm cluster invite n2 > /run/invitation 2>&1 &")
     site.wait(lambda: "--token" in site.sh("n1", "cat /run/invitation"), "there is no token", LIMIT_S)
     token = re.search(r"--token (\S+)", site.sh("n1", "cat /run/invitation"))[1]
-    site.sh("n2", f"mkdir /root/joined; crm cluster join --token {token} --to /root/joined/vigil.toml --only-files")
+    files = "--to /root/joined/vigil.toml --key-file /root/joined/keys --only-files"
+    site.sh("n2", f"mkdir /root/joined; crm cluster join --token {token} {files}")
     return re.search("[0-9a-f]{64}", site.sh("n2", "cat /root/joined/keys"))[0]
 
 
