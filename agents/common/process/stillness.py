@@ -7,6 +7,7 @@ seconds, because a machine that was frozen has stopped the watcher, too. vigild 
 
 import os
 import time
+from contextlib import suppress
 
 from agents.common.linux.process_start import fields_of
 
@@ -22,7 +23,7 @@ class Stillness:
 
     def __init__(self, pid: int) -> None:
         self.pid, self.looks = pid, 0
-        self._used_ns = _used_ns(pid)
+        self._used_ns, self._switches = _used_ns(pid), 0
 
     @property
     def hangs(self) -> bool:
@@ -34,17 +35,32 @@ class Stillness:
         # A thread may get the processor just before its state is read, so the time is read again.
         is_still = before is not None and before == self._used_ns and "R" not in states_of(self.pid)
         is_still = is_still and before == _used_ns(self.pid)
+        if is_still:  # A kernel with a coarse clock, such as User-mode Linux, counts no time for a short wake-up.
+            switches, self._switches = self._switches, _count_switches(self.pid)
+            is_still = not self.looks or switches == self._switches
         self.looks = self.looks + 1 if is_still else 0
         return is_still
 
 
 def states_of(pid: int) -> set[str]:
     """Return the states of a process's threads. R waits for the processor, and D for a disk (proc_pid_stat(5))."""
+    return {state for each in _list_threads(pid) for state in fields_of(int(each))[:1]}
+
+
+def _count_switches(pid: int) -> int:
+    """Return how often the threads of a process have left the processor (proc_pid_status(5))."""
+    count = 0
+    for each in _list_threads(pid):
+        with suppress(OSError), open(f"/proc/{pid}/task/{each}/status", "rb") as file:  # noqa: PTH123
+            count += sum(int(line.split()[1]) for line in file if b"voluntary_ctxt_switches:\t" in line)
+    return count
+
+
+def _list_threads(pid: int) -> list[str]:
     try:
-        threads = os.listdir(f"/proc/{pid}/task")  # noqa: PTH208
+        return os.listdir(f"/proc/{pid}/task")  # noqa: PTH208
     except OSError:
-        return set()
-    return {state for each in threads for state in fields_of(int(each))[:1]}
+        return []
 
 
 def _used_ns(pid: int) -> int | None:

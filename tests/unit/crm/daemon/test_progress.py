@@ -1,6 +1,7 @@
 """The one rule for helpers, with real processes."""
 
 import asyncio
+import os
 import signal
 import subprocess
 import sys
@@ -62,3 +63,13 @@ def test_work_that_waits_for_a_still_process_is_given_up(monkeypatch):
     monkeypatch.setattr(progress, "LOOK_S", 0.01)
     with helper(WAITS) as still, pytest.raises(progress.HangError):
         asyncio.run(progress.unless_it_hangs(still.pid, asyncio.Event().wait()))
+
+
+def test_a_pulse_counts_although_a_coarse_clock_charges_no_time_for_it(monkeypatch, tmp_path):
+    monkeypatch.setattr("time.clock_gettime_ns", lambda _: 7)
+    with helper(BEATS, tmp_path, "the patient one") as patient:
+        assert not asyncio.run(progress.hangs(patient.pid))
+        patient.send_signal(signal.SIGSTOP)
+        os.waitid(os.P_PID, patient.pid, os.WSTOPPED)
+        monkeypatch.setattr(progress, "LOOK_S", 0.01)
+        assert asyncio.run(progress.hangs(patient.pid))
