@@ -8,10 +8,11 @@ Redis's agent has no reload, so the cluster restarts all servers for the new `po
 rewrites their file.
 """
 
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import partial
 
 from agents.common import known_agents
+from agents.common.foreign_text import command_line
 from agents.common.ipc import errors
 from agents.databases import listening
 from agents.databases.setup.job import Reach
@@ -23,7 +24,7 @@ from crm.cib.settings import Reader
 from crm.forecast.review.unserved_addresses import addresses_of
 from crm.health import exposures
 from crm.policy.model import ClusterState
-from crm.policy.replicas import copies, keepers
+from crm.policy.replicas import copies, keepers, records
 from crm.policy.replicas.copies import Copies
 from crm.workflows.driver.plan import Report, Run, Work
 from crm.workflows.securing import nodes
@@ -73,6 +74,22 @@ def plan_redis(subject: Subject) -> Work:
 
     costs, edit = (*_locked_out(subject, found), down), partial(set_parameters, wanted)
     return Work(name, subject.line, (_describe(name, listen, how),), costs, edit=edit, proof=prove)
+
+
+def unopened(data: Copies, further: Sequence[str]) -> str:
+    """Return how a converted database gets these addresses; "" if it has them. A conversion happens only once."""
+    has_keeper = data.agent in records.KEEPERS
+    if not (has_keeper or data.meters):
+        return ""
+    holder = (data.instances if has_keeper else data.meters)[0]
+    configured = data.state.operations.parameters(holder, None).get("listen", "")
+    present = listening.split(configured)
+    if not listening.follows_cluster(configured) or not (lacking := [each for each in further if each not in present]):
+        return ""
+    listen = "*" if "*" in lacking else ",".join((*present, *lacking))
+    line = command_line(("crm", "--wait", "resource", "param", holder.config_id, "set", "listen", listen))
+    restart = f" && {command_line(('crm', 'database', 'restart', data.name))}" if has_keeper else ""
+    return f"{data.name} is converted already, and --listen does not change it. Type:  {line}{restart}"
 
 
 def _copies(state: ClusterState, name: str) -> Copies:

@@ -2,7 +2,7 @@
 
 from collections.abc import Collection
 from functools import partial
-from ipaddress import ip_address, ip_network
+from ipaddress import IPv6Network, ip_address, ip_network
 
 from crm.admin.verbs import lifecycle
 from crm.admin.verbs.problems import NOT_SO, VerbError
@@ -39,7 +39,7 @@ def plan(subject: Subject) -> Work:
         return Report((f"{name} is converted, and exports only to {network}",))
 
     step = f"{name} exports {given.get('directory', 'its folder')} only to {network}."
-    edit = partial(set_parameters, {name: {"clientspec": network}})
+    edit = partial(set_parameters, {name: {"clientspec": _spell(network)}})
     return Work(name, subject.line, (step,), tuple(costs), edit=edit, proof=prove)
 
 
@@ -48,3 +48,9 @@ def _choose(subject: Subject, networks: Collection[str]) -> str:
     if len(networks) == 1 and ip_network(network := next(iter(networks))).is_private:
         return network
     raise VerbError(NOT_SO, f"the network of its clients is unknown, so name it:  {subject.line} --clients NETWORK")
+
+
+def _spell(network: str) -> str:
+    """exportfs(8) ends the client at the first colon, unless an IPv6 address is in brackets."""
+    parsed = ip_network(network)
+    return f"[{parsed.network_address}]/{parsed.prefixlen}" if isinstance(parsed, IPv6Network) else network

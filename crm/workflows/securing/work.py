@@ -24,6 +24,7 @@ from crm.health import exposures
 from crm.health.exposures import Exposure, Kind
 from crm.policy import service_parts
 from crm.policy.model import ClusterState
+from crm.policy.replicas import copies
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.securing import databases, exports, ways
 from crm.workflows.securing.request import Request, Subject
@@ -43,6 +44,7 @@ def plan(target: Target, configuration: Configuration, request: Request) -> Work
     state, line = state_in(configuration.base), request.line(*request.names)
     wanted = _choose(state, request.names)
     if not wanted:
+        _refuse_further_addresses(state, request)
         done = f"{', '.join(request.names) or _NAME}: nothing is left to encrypt or to close"
         return Work(_NAME, line, proof=lambda _: Report((done,)))
     if unready := list(_unready_nodes(target, state)):
@@ -81,11 +83,23 @@ def _choose(state: ClusterState, names: tuple[str, ...]) -> list[Exposure]:
     """Return the exposures of the named resources. Without names: all that nobody has accepted."""
     found = exposures.find(state)
     if names:
-        members = {leaf.config_id for name in names for leaf in find(state, name).leaves()}
-        members.update(service_parts.outside(state.cib, names))  # A volume is beside its service.
+        members = _members(state, names)
         return [each for each in found if each.resource in members]
     accepted = acceptances.read(state.cib, int(time.time()))
     return [each for each in found if each.finding.id not in accepted]
+
+
+def _members(state: ClusterState, names: tuple[str, ...]) -> set[str]:
+    inside = {leaf.config_id for name in names for leaf in find(state, name).leaves()}
+    return inside.union(service_parts.outside(state.cib, names))  # A volume is beside its service.
+
+
+def _refuse_further_addresses(state: ClusterState, request: Request) -> None:
+    """Whoever has locked a client out repeats the command with --listen. That must not look like a success."""
+    members = _members(state, request.names)
+    meant = (each for each in copies.read(state) if not request.names or each.name in members)
+    if ways_out := [text for each in meant if (text := databases.unopened(each, request.listen))]:
+        raise VerbError(NOT_SO, "\n".join(ways_out))
 
 
 def _unready_nodes(target: Target, state: ClusterState) -> Iterator[str]:

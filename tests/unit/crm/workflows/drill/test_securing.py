@@ -101,6 +101,27 @@ def test_the_clients_of_a_public_or_routed_address_have_to_be_named(networks):
     assert "locks" not in " ".join(site.plan(clients="10.9.0.0/16").questions)
 
 
+def test_an_ipv6_network_is_written_as_exportfs_reads_it():
+    site = Site(NFS.format("*"), clients=["fd00::7"])
+    assert not site.plan(clients="fd00::/64").perform(site, "crm").failures
+    assert site.load().xpath("//nvpair[@name='clientspec']/@value") == ["[fd00::]/64"]
+
+
+@pytest.mark.parametrize(
+    ("text", "remedy"),
+    [
+        (DATABASE.format("tls=true listen=cluster,10.0.0.5"), "db set listen {} && crm database restart db$"),
+        (REDIS.format("/etc/redis/vigil.conf", "listen=cluster,10.0.0.5"), "delay set listen {}$"),
+    ],
+)
+def test_a_further_address_for_a_converted_database_is_not_dropped_silently(text, remedy):
+    site = Site(text + NFS.format("10.0.0.0/24"))
+    with pytest.raises(VerbError, match=remedy.format("cluster,10.0.0.5,10.9.0.1")):
+        site.plan(listen=("10.9.0.1",))
+    assert not site.plan(listen=("10.0.0.5",)).actions
+    assert not site.plan("nfs", listen=("10.9.0.1",)).actions
+
+
 def test_a_service_that_is_not_ready_holds_up_no_other():
     site = Site(DATABASE.format("") + NFS.format("*"))
     [failure] = site.plan().perform(site, "crm").failures
