@@ -33,6 +33,8 @@ if TYPE_CHECKING:
 SHARE: Final = 0.8
 """Part of an action's timeout that the keeper or the server may use."""
 LOOK_S: Final = 0.02
+ATTEMPTS: Final = 3
+"""Number of new keepers that may be killed in a row. A failure would restart a server that may be healthy."""
 _KEEPER: Final = "import sys; sys.path.insert(0, sys.argv[1]); from {} import main; main()"
 _OUTSIDE: Final = "{} was started outside the cluster. Stop it, and disable its start at boot"
 
@@ -142,20 +144,37 @@ class Actions(CommonParameters):
         return usable and presence.exists(known) and known.read_text(encoding="utf-8") != f"{self.password}\n"
 
     def _new_keeper(self) -> monitor_result.MonitorResult:
-        """Start a keeper, and return its first verdict."""
-        keeper, deadline = Daemon(self), time.monotonic() + self.timeout_s * SHARE
+        """Start a keeper, and return its first verdict. Replace one that is killed before that, as when it hangs."""
+        deadline = time.monotonic() + self.timeout_s * SHARE
+        for _ in range(ATTEMPTS):
+            if found := self._first_verdict(self._start_keeper(), deadline):
+                return found
+            self.log("the new keeper has hung or was killed before its first answer", "WARNING")
+        raise AgentFailure(f"{ATTEMPTS} new keepers in a row have hung or were killed (see {self.log_path})")
+
+    def _start_keeper(self) -> int:
+        keeper = Daemon(self)
         keeper.stop(signal.SIGKILL)
+        self.begun.clear()  # The end of an earlier keeper is no failure of this one.
         self.file("verdict").unlink(missing_ok=True)
         self.file("password").parent.mkdir(parents=True, exist_ok=True)
         self.file("password").touch(0o600)
         self.file("password").write_text(f"{self.password}\n", encoding="utf-8")
         code = _KEEPER.format(self.keeper_module)
         command = (sys.executable, *self.python_options, "-c", code, CODE_ROOT, self.instance)
-        pid = keeper.start(command, output=self.file("errors"))
+        return keeper.start(command, output=self.file("errors"))
+
+    def _first_verdict(self, pid: int, deadline: float) -> monitor_result.MonitorResult | None:
+        """Return None if the keeper is killed first."""
         for _ in poll(deadline - time.monotonic(), LOOK_S):
             if found := monitor_result.read(self.file("verdict"), pid):
                 return found
-            self.check_begun()
+            try:
+                self.check_begun()
+            except AgentFailure:
+                if any(process.returncode == -signal.SIGKILL for _, process, _ in self.begun):
+                    return None
+                raise
         raise AgentFailure(f"the keeper has not answered (see {self.log_path})")
 
     def _ask(self, action: str) -> None:
