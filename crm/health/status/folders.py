@@ -113,7 +113,14 @@ def remedy_for(data: Copies, node: Node) -> Step | Remedy:
     if difference := folders.difference(data.name, node):
         return Step(f"{node.name} {difference}. Another finding has the cause.")
     port = data.parameters.get("port", mirror_attributes.PORT)
-    return Step(f"check that {node.name} reaches TCP port {port} of the primary.", condition="If it does not catch up")
+    network = Step(
+        f"check that {node.name} reaches TCP port {port} of the primary.", condition="If it does not catch up"
+    )
+    if any(each.maintenance for each in data.instances):
+        return Remedy(
+            Step("End the maintenance. Until then, nothing replaces a keeper that has hung or ended."), network
+        )
+    return network
 
 
 def without_source(data: Copies) -> str:

@@ -65,6 +65,14 @@ def test_a_disk_that_cannot_be_written_has_its_own_remedy() -> None:
     assert "mount it for writing" in mirror(("1001", "1000"), ("entitled", "unwritable")).findings()["replica-behind"]
 
 
+def test_in_maintenance_a_spare_may_be_behind_for_lack_of_a_keeper() -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "behind"))
+    assert "maintenance" not in paper.findings()["replica-behind"]
+    paper.load("property maintenance-mode=true")
+    said = paper.findings()["replica-behind"]
+    assert said.index("nothing replaces a keeper") < said.index("TCP port")
+
+
 def test_each_store_is_one_finding_and_no_remedy_excludes_its_parts() -> None:
     stores, trouble = '["/srv/a.db", "/srv/b, c"]', "cannot copy /srv/a.db-wal (it is rewritten all the time)"
     paper = mirror(("1001", "500"), ("entitled", "partial"), stores=stores, trouble=trouble)
