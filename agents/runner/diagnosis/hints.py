@@ -214,6 +214,12 @@ def _not_executable(failure: Failure) -> str:
     return "make it executable: chmod 755" if unusable else ""
 
 
+def _no_secret(failure: Failure) -> str:
+    if failure.status != ExecStatus.NO_SECRETS:
+        return ""
+    return f"type cibsecret sync on a node that has the secret, then: crm resource cleanup {failure.resource}"
+
+
 def _signal(failure: Failure) -> str:
     match = re.search(r"ended by signal (\d+)", failure.reason)
     return "" if match is None else _SIGNALS.get(int(match.group(1)), "")
@@ -387,6 +393,7 @@ def _not_in_image(failure: Failure) -> str:
 
 
 RULES: Final[tuple[Callable[[Failure], str], ...]] = (
+    _no_secret,
     # An error of the system explains a timeout, too: more time does not help then.
     *(
         _full_disk,

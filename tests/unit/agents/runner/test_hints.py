@@ -28,6 +28,7 @@ from agents.types import ExecStatus
         (Failure("ocf", "it", "start", rc=2, reason="port is no number"), "--validate"),
         (Failure("ocf", "it", "start", rc=1, status=4, reason="start was ended by signal 9"), "memory"),
         (Failure("ocf", "it", "start", rc=4, status=4), "chmod"),
+        (Failure("ocf", "it", "start", status=ExecStatus.NO_SECRETS), "cibsecret sync on a node that has the secret"),
         (
             Failure("ocf", "nginx", "start", rc=5, status=7, provider="heartbeat"),
             "(Debian: apt install --reinstall resource-agents)",
