@@ -80,7 +80,7 @@ STATES = {
 SITE = """
 primitive db ocf:vigil:Dummy params state=/run/db op monitor interval=10s timeout=20s
 primitive a ocf:heartbeat:Filesystem params device=/dev/a directory=/mnt/a fstype=ext4
-primitive b ocf:heartbeat:Filesystem params device=/dev/b directory=/mnt/b fstype=ext4
+primitive b ocf:heartbeat:Filesystem params device=/dev/b directory=/mnt/b fstype=ext4 meta allow-migrate=false
 primitive old ocf:vigil:Dummy params stat=1
 primitive tell ocf:vigil:Notify params address=fe80::1
 primitive disk ocf:vigil:Volume params volume=disk device=/dev/drbd100 folders=/srv/x
@@ -452,7 +452,7 @@ EDITS = {
     ),
     "named resources": (Kind.DOUBT, "resource param tell set checks gone", PARAM.format("tell", "checks", "gone")),
     "without effect": (Kind.NO_EFFECT, "configure set pair.resource-stickiness 9", ""),
-    "risks": (Kind.RISK, "resource param b set directory /mnt/a", PARAM.format("b", "directory", "/mnt/a")),
+    "risks": (Kind.RISK, "configure set b.allow-migrate true", "crm_resource -r b -m -p allow-migrate -v true"),
     "duels": (Kind.RISK, "configure property fencing-enabled=true", "crm_attribute -n fencing-enabled -v true"),
     "secrets": (Kind.RISK, "resource param db set state lrm://", PARAM.format("db", "state", "lrm://")),
 }
