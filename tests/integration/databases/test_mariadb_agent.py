@@ -97,7 +97,7 @@ def test_a_standby_that_has_lost_its_relay_log_is_not_promoted(pair, how):
     else:
         standby.sql("STOP SLAVE; START SLAVE", unseen=True)
     pair.until(lambda: standby.condition == "unconfirmed")
-    assert "may lack committed rows" in standby.ask("promote")
+    assert "cannot prove that it has every committed row" in standby.ask("promote")
     primary.start()
     primary.promote()
 
