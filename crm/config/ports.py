@@ -7,10 +7,10 @@ from agents.common import known_agents
 from crm.config.model import DEFAULT_GATEWAY_PORT, DEFAULT_METRICS_PORT, DEFAULT_PORT, Config
 
 INVITATION: Final = 5411
-RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT)).union(
+RESERVED: Final = frozenset((3121, INVITATION, DEFAULT_GATEWAY_PORT, 5413, 5414, DEFAULT_METRICS_PORT, 6380)).union(
     *known_agents.peer_ports()
 )
-"""The default ports of remote nodes, invitations, network API, arbiter, web console, metrics, and agents."""
+"""The default ports of remote nodes, invitations, network API, arbiter, web console, metrics, Redis, and agents."""
 
 
 class Port(NamedTuple):

@@ -15,11 +15,11 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from agents.checks.problem import Unmet, names_in
-from crm.cib import protected_units
 from crm.cib.records import acceptances, left_out, local_data
 from crm.cib.settings import Reader
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.model import INFINITY, Cause, ClusterState, Primitive, Resource, Role
+lazy from crm.cib import protected_units
 lazy from crm.policy.reasons.words import listed
 lazy from crm.policy.replicas import copies, folders, records
 

@@ -57,7 +57,8 @@ def without(node, cib):
 def database(agent="vigil:MariaDB", more="", primary="n1", **on_n2):
     record = ReplicationRecord("1", 1, 1, primary, tuple({"n1", "n2"} - {primary}), True).text()
     more += f'\nproperty db_replication: db-copies="{record}"'
-    cib = cluster(f"{SHOP}primitive db ocf:{agent}\nclone dbs db meta promotable=true\n{more}")
+    private = "params tls=true listen=cluster" if agent.startswith("vigil:") else ""
+    cib = cluster(f"{SHOP}primitive db ocf:{agent} {private}\nclone dbs db meta promotable=true\n{more}")
     values = {
         node: {"master-db": "5000" if node == primary else "5", "replication-db": "entitled"} for node in ("n1", "n2")
     }

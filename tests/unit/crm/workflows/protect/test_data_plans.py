@@ -300,7 +300,7 @@ def test_an_order_takes_only_sizes():
 
 def test_a_repeated_set_up_does_not_take_its_pin_for_the_nodes_of_the_service(monkeypatch):
     cluster, asked, plan = Serving(monkeypatch, line=""), [], folders.arrange
-    assert with_fault(cluster, PROTECT, lost_client, 6) and cluster.phase is Phase.FILLING
+    assert with_fault(cluster, PROTECT, lost_client, 10) and cluster.phase is Phase.FILLING
     monkeypatch.setattr(folders, "arrange", lambda *given: asked.append(list(given[2].nodes)) or plan(*given))
     assert crm(PROTECT) == 0 and asked == [["n1", "n2"]]
 
@@ -322,7 +322,7 @@ def test_forgotten_state_of_a_service_with_a_volume_is_not_sent_to_the_mirror(mo
     row = {"kind": "unit", "subject": "shop.service", "written": [MORE], "age_s": 1, "limit_s": 9, "checked": True}
     about = {"conditions": {"n2": [{**row, "obstacles": [], "answered": []}]}}
     (found,) = Results(state_in(Serving(monkeypatch).cib), StatusAnswer.decode(about)).found()
-    assert found.obstacle.command == "crm protect shop"
+    assert found.obstacle.command == "crm protect shop --source n2"
 
 
 def test_the_spare_guards_a_further_folder_too(monkeypatch):
