@@ -80,6 +80,8 @@ def is_server(process: Path, data: Path) -> bool:
         words = (process / "cmdline").read_bytes().split(b"\0")
         if b"--help" in words:  # It enters the data folder, but only prints its settings.
             return False
+        if not any(words):  # It is ending. Only a server still has files there, and its locks last as long.
+            return any(each.readlink().is_relative_to(data.resolve()) for each in (process / "fd").iterdir())
         return os.fsencode(f"--datadir={data}") in words or (process / "cwd").samefile(data)
     except OSError:
         return False

@@ -24,6 +24,16 @@ def test_only_a_server_of_these_data_counts(tmp_path, line, inside, counts):
     assert is_server(tmp_path, tmp_path) is counts
 
 
+@pytest.mark.parametrize(("opened", "counts"), [("{}/ibdata1", True), ("/dev/null", False)])
+def test_a_process_that_is_ending_counts_only_while_it_has_the_data_open(tmp_path, opened, counts):
+    (tmp_path / "comm").write_text("mariadbd\n")
+    (tmp_path / "cmdline").write_text("")
+    (tmp_path / "cwd").symlink_to(tmp_path)
+    (tmp_path / "fd").mkdir()
+    (tmp_path / "fd/3").symlink_to(opened.format(tmp_path))
+    assert is_server(tmp_path, tmp_path) is counts
+
+
 def test_the_pid_file_that_0_4_0_has_stored_among_the_notes_counts(tmp_path, monkeypatch):
     monkeypatch.setenv("OCF_RESKEY_datadir", str(tmp_path / "data"))
     (tmp_path / "data.vigil").mkdir()
