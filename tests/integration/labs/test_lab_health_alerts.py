@@ -86,7 +86,8 @@ def test_an_outage_has_two_messages_although_the_dc_cannot_deliver_and_then_dies
     site.sh(dc, "touch /run/refuse")
     data.rmdir()
     site.crash_shop()
-    site.hears("shop is down, because .*there is no folder.*crm resource cleanup shop")
+    # On a slow machine, the message is due before the cluster has tried the last node.
+    site.hears("shop is down, because .*there is no folder.*(crm resource cleanup shop|tries to recover it)")
     assert f"The alert ntfy fails on {dc}" in site.crm(other, "status", check=False).stdout
     assert site.crm(other, "alert", "test", check=False).returncode == 1
     site.hears(*["This is a test"] * 2)
