@@ -93,6 +93,7 @@ def up(
         int, typer.Option(help="Give the nodes watchdogs with this timeout in milliseconds; 0: none.")
     ] = 0,
     systemd: Annotated[bool, typer.Option("--systemd", help="Run systemd on the nodes.")] = False,
+    docker: Annotated[bool, typer.Option("--docker", help="Give each node systemd and its own Docker.")] = False,
     gateways: Annotated[
         bool, typer.Option("--gateways", help="Start vigil-gateway on every node, for crm --host.")
     ] = False,
@@ -122,6 +123,7 @@ def up(
         timers=timers,
         watchdog_ms=watchdog_ms,
         systemd=systemd,
+        docker=docker,
         agents=folders,
         gateways=gateways,
         consoles=console,

@@ -11,5 +11,5 @@ isolated (`crm.shell.lab.isolation`):
 
 Read in this order: `layout` (the files of a lab), `isolation`, `keeper` (the machine room), `machine` and `process`
 (the two kinds of nodes), `node_init` (process 1 of a node), `disk` and `volatile_disk` (its disk), `quorum_disk`,
-`provider` (rented servers), `cluster` (the functions of `crm lab`), `demo`.
+`docker_engine`, `provider` (rented servers), `cluster` (the functions of `crm lab`), `demo`.
 """

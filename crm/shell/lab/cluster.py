@@ -20,7 +20,7 @@ from agents.common.ipc.errors import ApiError
 from agents.common.process import programs
 from agents.common.process.waiting import poll, wait_until
 from crm.api.client import Client
-from crm.shell.lab import browser, isolation, layout, systemd_init
+from crm.shell.lab import browser, docker_engine, isolation, layout, systemd_init
 from crm.shell.lab.client import ask
 from crm.shell.lab.configuration import write_configuration
 from crm.shell.lab.layout import (
@@ -54,6 +54,7 @@ def plan(
     no_fencing: bool = False,
     watchdog_ms: int = 0,
     systemd: bool = False,
+    docker: bool = False,
     agents: Sequence[Path] = (),
     gateways: bool = False,
     consoles: bool = False,
@@ -72,11 +73,12 @@ def plan(
     folder = layout.home() / name
     if (folder / "lab.json").exists():
         raise LabError(f"lab {name!r} exists already: crm lab down --name {name} removes it")
+    systemd = systemd or docker
     if gateways and systemd:
         raise LabError("nodes with systemd start a gateway as any other does: systemctl start vigil-gateway")
     verdict = isolation.choose(isolation_wanted)
     if systemd:
-        _check_systemd(verdict)
+        _check_systemd(verdict, docker)
     if forgetting_disks and (verdict.isolation is not Isolation.MACHINE or verdict.rootless):
         raise LabError(
             f"disks that forget need root and machine isolation; this lab would have {verdict.isolation} isolation "
@@ -95,6 +97,7 @@ def plan(
         no_fencing=no_fencing,
         watchdog_ms=watchdog_ms,
         systemd=systemd,
+        docker=docker,
         agents=tuple(str(each.resolve()) for each in agents),
         gateways=gateways,
         console_base_port=_free_ports(nodes) if consoles else 0,
@@ -117,13 +120,15 @@ def _check_network(verdict: isolation.Verdict, remotes: int, second_link: bool, 
         raise LabError(f"a lab with a provider has no {'remote machines' if remotes else 'second link'}")
 
 
-def _check_systemd(verdict: isolation.Verdict) -> None:
-    """Raise LabError if the nodes of this lab cannot have systemd."""
+def _check_systemd(verdict: isolation.Verdict, docker: bool) -> None:
+    """Raise LabError if the nodes of this lab cannot have systemd, or the Docker that it is to run."""
     why = systemd_init.why_not()
     if verdict.isolation is not Isolation.MACHINE or verdict.rootless:
         why = "they need machine isolation and root"
     if why:
         raise LabError(f"no nodes with systemd here: {why}")
+    if docker and (why := docker_engine.why_not()):
+        raise LabError(f"no nodes with Docker here: {why}")
 
 
 def _free_port_block(nodes: int) -> int:

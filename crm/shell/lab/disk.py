@@ -79,6 +79,15 @@ def mount(source: str, target: Path, kind: str, flags: int = 0, options: str = "
         raise OSError(number, os.strerror(number), f"{kind or 'bind'} on {target}")
 
 
+def bind(source: Path, target: Path) -> None:
+    mount(str(source), target, "", _MS_BIND)
+
+
+def flush() -> None:
+    """Return when all that the node has written is on its disk."""
+    run_raw(("sync", "--file-system", str(TOP)), check=True)
+
+
 def in_memory(folder: Path) -> None:
     """Cover a folder with an empty one in memory that has the same mode and owner."""
     status = folder.stat()
@@ -172,8 +181,8 @@ def _take_state(state: Path) -> None:
     own = TOP / "state"
     if not own.exists():
         shutil.copytree(state, own)
-        run_raw(("sync", "--file-system", str(own)), check=True)
-    mount(str(own), state, "", _MS_BIND)
+        flush()
+    bind(own, state)
 
 
 def _cover(lower: Path, target: Path, disk: Path) -> None:

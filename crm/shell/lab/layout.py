@@ -107,6 +107,8 @@ class Lab:
     """Timeout of the nodes' watchdogs in milliseconds; 0: no watchdogs."""
     systemd: bool = False
     """True if process 1 of the nodes is systemd."""
+    docker: bool = False
+    """True if each node has its own Docker engine."""
     agents: tuple[str, ...] = ()
     """Folders with agents as PROVIDER/TYPE. The nodes search them first."""
     gateways: bool = False
@@ -342,6 +344,7 @@ def load(name: str) -> Lab:
             no_fencing=bool(data["no_fencing"]),
             watchdog_ms=int(data.get("watchdog_ms", 0)),
             systemd=bool(data.get("systemd")),
+            docker=bool(data.get("docker")),
             agents=tuple(data.get("agents", ())),
             gateways=bool(data.get("gateways")),
             console_base_port=int(data.get("console_base_port", 0)),

@@ -188,7 +188,7 @@ class MachineNode:
             files = (*files, "--remote", str(lab.run_dir(self.name)))
         before: list[str] = []
         if self._systemd:
-            namespaces, files = ("--cgroup", *namespaces), (*files, "--systemd")
+            namespaces, files = ("--cgroup", *namespaces), (*files, "--systemd", *["--docker"] * lab.docker)
             before = systemd_init.join(systemd_init.groups(str(folder)))
         with (folder / "console.log").open("ab") as console:
             self._process = await asyncio.create_subprocess_exec(

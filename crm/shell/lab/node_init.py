@@ -26,6 +26,7 @@ from typing import Any
 from agents.common.process import programs
 from crm.shell.lab import disk, systemd_init
 lazy from agents.providers.table import MOCK_FILE
+lazy from crm.shell.lab import docker_engine
 
 MARKER = "VIGIL_LAB_NODE"
 RESTART_DELAY_S = 0.2  # Seconds before a failed vigild is started again.
@@ -244,6 +245,7 @@ def main() -> None:
     parser.add_argument("--provider-url", default="", help="the mock that takes the place of each provider")
     parser.add_argument("--process", action="store_true")
     parser.add_argument("--systemd", action="store_true")
+    parser.add_argument("--docker", action="store_true")
     parser.add_argument("--gateway", action="store_true")
     parser.add_argument("--console", default="", help="the address at which browsers reach this node's web console")
     arguments = parser.parse_args()
@@ -260,6 +262,8 @@ def main() -> None:
             MOCK_FILE.chmod(0o644)
         if arguments.quorum_disk:
             mount_quorum_disk(Path(arguments.quorum_disk[0]), int(arguments.quorum_disk[1]))
+        if arguments.docker:
+            docker_engine.install()
     init.greet()
     if arguments.systemd:
         signal.set_wakeup_fd(-1)

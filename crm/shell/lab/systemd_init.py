@@ -136,7 +136,7 @@ def _prepare() -> None:
         mount("tmpfs", groups, "tmpfs", 0, "mode=755")
         (groups / "systemd").mkdir()
         mount("cgroup", groups / "systemd", kind, 0, "none,name=systemd")
-    UNITS.mkdir(parents=True)
+    UNITS.mkdir(parents=True, exist_ok=True)
     for unit in OFF:
         (UNITS / unit).symlink_to("/dev/null")
     # The option --remove is missing on purpose. It would empty /tmp, where other nodes and the host have files.
@@ -163,7 +163,7 @@ def _write_units(python: str, config: str, log: str, environment: Mapping[str, s
         write("vigil-console.service", CONSOLE, *console)
     write("lab.target", TARGET + "Wants=vigil-console.service" * bool(console))
     wanted = UNITS / "lab.target.wants"  # Only with such a link does systemd call vigild enabled.
-    wanted.mkdir()
+    wanted.mkdir(exist_ok=True)
     (wanted / "vigild.service").symlink_to(UNITS / "vigild.service")
 
 
