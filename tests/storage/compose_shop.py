@@ -2,10 +2,11 @@
 
 import contextlib
 import re
+import shutil
 import subprocess
 import tempfile
 import threading
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import rig_image
@@ -120,6 +121,10 @@ def with_newer_docker(rig: Rig) -> None:
     newer = rig_image.unpacked("newer-docker")
     for each in _PROGRAMS:
         rig.install(newer / each, f"/{each}")
+    if shutil.which("micromamba"):
+        rig.install(
+            rig_image.unpacked("newer-compose") / "docker-compose", "/usr/libexec/docker/cli-plugins/docker-compose"
+        )
     rig.each(_NODE)
 
 
@@ -129,13 +134,18 @@ def with_containerd_store(rig: Rig) -> None:
     assert rig.each("systemctl restart docker && docker info -f '{{.Driver}}'") == ["overlayfs\n"] * 2
 
 
+def import_image(rig: Rig, name: str, write: Callable[[Path], Path]) -> None:
+    """Give n1 an image with the files that a function writes into a folder."""
+    with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as archive:
+        subprocess.run(["tar", "-C", write(Path(folder)), "-c", "."], stdout=archive, check=True)
+        archive.seek(0)
+        command = f"docker import -c 'ENV PATH=/bin:{_POSTGRESQL}/bin' - {name}"
+        subprocess.run(rig.ssh("n1", command), stdin=archive, check=True)
+
+
 def with_shop(rig: Rig) -> None:
     """Start the project on n1. n2 has only Docker."""
-    with tempfile.TemporaryDirectory() as folder, tempfile.TemporaryFile() as archive:
-        subprocess.run(["tar", "-C", _write_image(Path(folder)), "-c", "."], stdout=archive, check=True)
-        archive.seek(0)
-        command = f"docker import -c 'ENV PATH=/bin:{_POSTGRESQL}/bin' - localhost/database"
-        subprocess.run(rig.ssh("n1", command), stdin=archive, check=True)
+    import_image(rig, "localhost/database", write_image)
     rig.run("n1", _PROJECT)
     update_shop(rig, "n1", 1)
     rig.run("n1", "sync")
@@ -150,7 +160,7 @@ def update_shop(rig: Rig, node: str, version: int) -> list[str]:
     return rig.run(node, "docker inspect -f '{{.Image}}' shop-web-1 shop-worker-1").split()
 
 
-def _write_image(root: Path) -> Path:
+def write_image(root: Path) -> Path:
     """Fill a folder with BusyBox and PostgreSQL from this machine's packages."""
     programs = [_POSTGRESQL / "bin" / each for each in ("initdb", "postgres", "psql", "pg_isready")]
     programs += [_POSTGRESQL / "lib" / each for each in ("plpgsql.so", "dict_snowball.so")]

@@ -3,11 +3,11 @@
 They are children of the engine, and not of the unit. So the state of the unit says nothing about them: they can die
 while it is active, and run while it is inactive. An engine also starts them at boot, if they have a restart policy.
 
-    container_names  reads from a unit's commands which containers are its own, with their `dependencies`
+    container_names  reads from a unit's commands which containers are its own, with `dependencies` and `env_files`
     engine           asks the engine of this machine about them, and stops them
     units            completes the probe, the start and the stop of such a unit
     boot_guard       covers a power cut during that start
-    kept_services    tells which services a protected project of Compose still has
+    duties           tells what a protected project of Compose asks of each service
 
 `agents.runner.repair` watches them. Only root's containers in the local engine are known.
 """

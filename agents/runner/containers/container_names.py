@@ -19,6 +19,7 @@ from dataclasses import dataclass
 from itertools import takewhile
 from typing import Final
 
+from agents.runner.containers import env_files
 from agents.runner.containers.dependencies import with_dependencies
 from agents.runner.systemd.parts import Properties, commands
 
@@ -65,10 +66,11 @@ class Named:
     """podman labels a container with the unit that has created it."""
 
     def is_project_of(self, labels: Mapping[str, str]) -> bool:
-        """Judge a container. The project's other services do not count, nor what a person runs with `compose run`."""
+        """Judge a container. The project's other services do not count, nor a hook or a job of `compose run`."""
         project, service, oneoff = (labels.get(f"{COMPOSE}.{each}", "") for each in ("project", "service", "oneoff"))
         is_named = not self.services or service in self.services
-        return bool(project) and project == self.project and is_named and oneoff.lower() != "true"
+        is_passing = oneoff.lower() == "true" or f"{COMPOSE}.hook" in labels
+        return bool(project) and project == self.project and is_named and not is_passing
 
 
 def is_engine(program: str) -> bool:
@@ -200,7 +202,7 @@ class _Reader:
         folder = os.path.normpath(given[0] if given else os.path.dirname(files[0]) if files else self._folder)
         variables = dict[str, str]()
         for path in self._paths(options, "--env-file") or [os.path.join(folder, ".env")]:
-            variables |= _assignments(_text(path))
+            variables |= env_files.read(_text(path), {**variables, **self._variables})
         variables |= self._variables
         names = variables["COMPOSE_FILE"].split(":") if variables.get("COMPOSE_FILE") else _COMPOSE_FILES
         return folder, variables, [_text(each) for each in files or [os.path.join(folder, name) for name in names]]
@@ -210,7 +212,7 @@ class _Reader:
         folder, variables, texts = self._settings(options)
         written = [name for text in texts for name in re.findall(r"""(?m)^name:\s*["']?([^\s"'#]+)""", text)]
         chosen = (*_values(options, "-p", "--project-name"), variables.get("COMPOSE_PROJECT_NAME"), *written[-1:])
-        name = _interpolated(next(filter(None, chosen), os.path.basename(folder)), variables)
+        name = env_files.interpolate(next(filter(None, chosen), os.path.basename(folder)), variables)
         return "" if "$" in name else re.sub(r"[^-_a-z0-9]", "", name.lower())
 
     def _paths(self, words: Sequence[str], *options: str) -> list[str]:
@@ -230,10 +232,6 @@ def _expanded(text: str, variables: Mapping[str, str]) -> str:
 
 def _is_unknown(words: Sequence[str]) -> bool:
     return any("$" in each or "`" in each for each in words)
-
-
-def _interpolated(text: str, variables: Mapping[str, str]) -> str:
-    return re.sub(r"\$\{(\w+)(?::?-([^}]*))?\}", lambda found: variables.get(found[1]) or found[2] or found[0], text)
 
 
 def _values(words: Sequence[str], *options: str) -> list[str]:

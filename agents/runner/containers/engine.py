@@ -62,6 +62,8 @@ class Container:
     """Its layer and its volumes without a name: each folder on this machine, with its path in the container."""
     service: str = ""
     """Its service in a project of Compose."""
+    pid: int = 0
+    ended_s: float = 0
 
     @property
     def starts_at_boot(self) -> bool:
@@ -98,6 +100,8 @@ class Container:
             _seconds(found.get("Created", "")),
             private,
             _service(found),
+            state.get("Pid", 0),
+            _seconds(state.get("FinishedAt", "")),
         )
 
 
@@ -107,7 +111,7 @@ def _service(found: Mapping[str, Any]) -> str:
 
 
 def _writable(found: Mapping[str, Any]) -> tuple[tuple[str, ...], tuple[tuple[str, str], ...]]:
-    """Return `written` and `private` of a container. Only the storage drivers with overlays tell the layer."""
+    """Return `written` and `private` of a container. containerd's store does not tell the layer."""
     mounts = [each for each in found.get("Mounts") or () if each.get("RW") and each.get("Source")]
     unnamed = [each for each in mounts if re.fullmatch("[0-9a-f]{64}", each.get("Name") or "")]
     private = [(each["Source"], each["Destination"]) for each in unnamed]
@@ -164,6 +168,16 @@ class Engines:
         asked = ("events", f"--since={int(removed.started_s)}", f"--filter=container={removed.id}")
         codes = await self._call(removed.engine, *asked, *_EXIT_CODES[removed.engine])
         return codes.split()[-1:] == ["0"]
+
+    async def was_stopped(self, ended: Container) -> bool:
+        """Return whether Docker's events show that a command has stopped a container since its start."""
+        asked = (
+            f"--since={ended.started_s:.6f}",
+            "--until=0s",
+            f"--filter=container={ended.id}",
+            "--filter=event=stop",
+        )
+        return bool(await self._call(DOCKER, "events", *asked))
 
     async def can_disarm(self, engine: str) -> bool:
         """Return whether an engine can change a restart policy. podman has learned that in version 5.1."""

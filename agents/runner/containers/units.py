@@ -41,6 +41,8 @@ class UnitContainers:
         """The units that surely have no guard. An earlier daemon may have left one."""
         self.with_policy: set[str] = set()
         """The names of the containers whose restart policy was on."""
+        self.on_failure: set[str] = set()
+        """Those of them that the engine would not have restarted after a success."""
 
     def engines(self, limit_s: float) -> Engines:
         return Engines(self._environment, limit_s)
@@ -103,6 +105,8 @@ class UnitContainers:
     async def disarm(self, engines: Engines, containers: Sequence[Container]) -> None:
         """Switch the restart policies off. Raise EngineError."""
         self.with_policy |= {each.name for each in containers if each.policy}
+        self.on_failure -= {each.name for each in containers if each.policy}
+        self.on_failure |= {each.name for each in containers if each.policy == "on-failure"}
         await engines.disarm(containers)
 
     async def known(self, unit: str) -> tuple[Named, ...]:

@@ -4,6 +4,8 @@ Theory of operation. The cluster has switched their restart policies off, so it 
 crashed container in place, because many rely on that until their database is ready. Repeated crashes fail the unit, as
 those of a wrapper's part do (`agents.runner.systemd.watch`).
 
+`projects` takes its place for `crm protect --compose`, which knows the policies from the project's files.
+
 A person may restart a container, or let Compose replace it. So an end counts only after a grace time.
 """
 
@@ -47,12 +49,10 @@ class Watch:
         gone = (each for name, each in self._expected.items() if name not in present)
         return [each for each in gone if each.removes_itself and not each.ports]
 
-    def expect_only(self, services: Collection[str]) -> None:
-        """Stop waiting for the containers of other services, because a person has taken them out of the project."""
-        self._expected = {name: each for name, each in self._expected.items() if each.service in services}
-
-    def judge(self, found: Sequence[Container], with_policy: Collection[str], now_s: float) -> Verdict:
-        """`with_policy`: the names of the containers that were created with a restart policy."""
+    def judge(
+        self, found: Sequence[Container], with_policy: Collection[str], now_s: float, on_failure: Collection[str] = ()
+    ) -> Verdict:
+        """`with_policy`: the containers that were created with a restart policy. `on_failure`: with that one."""
         present = {each.name: each for each in found}
         any_runs = any(each.running for each in found)
         early = []
@@ -62,7 +62,7 @@ class Watch:
                 self._expected[each.name] = each
                 self._down_s.pop(each.name, None)
                 self._were_healthy |= {each.id} if each.health == "healthy" else set()
-            elif not each.exit_code and each.started_s > 0 and any_runs and not is_daemon:
+            elif any_runs and _is_finished_job(each, is_daemon, on_failure):
                 self._expected.pop(each.name, None)  # It is a job, such as a migration.
             elif each.exit_code and each.started_s >= self._began_s and each.name not in self._expected:
                 if is_daemon:
@@ -72,7 +72,7 @@ class Watch:
         if fault := self._of_running(found, now_s):
             return Verdict(fault)
         down = [name for name in self._expected if name not in present or not present[name].running]
-        verdicts = [self._of_ended(name, present.get(name), now_s) for name in down]
+        verdicts = [self._of_ended(name, present.get(name), now_s, has_policy=name in with_policy) for name in down]
         fault = next((each.fault for each in verdicts if each.fault), "")
         to_start = () if fault else tuple(one for each in verdicts for one in each.to_start)
         return Verdict(fault, to_start, bool(down), tuple(early))
@@ -86,16 +86,22 @@ class Watch:
                 return f"the health check of its container {each.name} fails"
         return ""
 
-    def _of_ended(self, name: str, now: Container | None, now_s: float) -> Verdict:
+    def _of_ended(self, name: str, now: Container | None, now_s: float, *, has_policy: bool) -> Verdict:
         down_s = now_s - self._down_s.setdefault(name, now_s)
         if now is None or (now.id != self._expected[name].id and not now.exit_code):
             return Verdict(f"its container {name} is gone" if down_s >= REPLACE_S else "")
         if down_s < RESTART_S:
             return Verdict()
         crashes = [at for at in self._crashes.get(name, ()) if at > now_s - WINDOW_S]
-        if len(crashes) + 1 >= MAX_CRASHES:
+        crashes += [now_s] * (bool(now.exit_code or now.ports) or not has_policy)  # A worker may end by design.
+        if len(crashes) >= MAX_CRASHES:
             times = f"{MAX_CRASHES} times in {WINDOW_S // 60} minutes"
             return Verdict(f"its container {name} has ended {times}, last with exit code {now.exit_code}")
-        self._crashes[name] = [*crashes, now_s]
+        self._crashes[name] = crashes
         del self._down_s[name]
         return Verdict(to_start=(now,))
+
+
+def _is_finished_job(container: Container, is_daemon: bool, on_failure: Collection[str]) -> bool:
+    may_end = not container.ports and (container.policy == "on-failure" or container.name in on_failure)
+    return not container.exit_code and container.started_s > 0 and (may_end or not is_daemon)

@@ -3,18 +3,18 @@
 import asyncio
 import logging
 import time
-from collections.abc import Awaitable, Callable
+from collections.abc import Awaitable, Callable, Mapping
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from functools import partial
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.runner.containers import kept_services
+from agents.runner.containers import duties
 from agents.runner.containers.container_names import PODMAN, Named
-from agents.runner.containers.engine import Container, EngineError
+from agents.runner.containers.engine import Container, EngineError, Engines
 from agents.runner.core import Runner
-from agents.runner.repair import addresses, containers
+from agents.runner.repair import addresses, containers, projects
 from agents.runner.repair.firewall_rules import FirewallRules
 from agents.runner.repair.packages import Packages
 from agents.runner.repair.repair_context import RepairContext
@@ -25,6 +25,7 @@ _CONTAINER: Final = AgentId("ocf", "vigil", "Container")
 _SERVICE_CHECK: Final = AgentId("ocf", "vigil", "ServiceCheck")
 ENGINE_S: Final = 20
 _EARLY: Final = "failed container"
+_TROUBLE: Final = "trouble of "
 
 _log = logging.getLogger("vigil.executor")
 
@@ -36,6 +37,7 @@ class _Cared:
     run_s: float = 0
     """The beginning of the unit's run to which `watch` belongs."""
     watch: containers.Watch | None = None
+    project: projects.ProjectWatch = field(default_factory=projects.ProjectWatch)
     timer: asyncio.TimerHandle | None = None
 
 
@@ -121,6 +123,7 @@ class Upkeep:
             return result
         if cared.watch is None or run_s != cared.run_s:
             cared.run_s, cared.watch = run_s, containers.Watch(time.time() - time.monotonic() + run_s)
+            cared.project = projects.ProjectWatch()
         engines = known.engines(ENGINE_S)
         found = await engines.containers(named)
         if any(each.starts_at_boot for each in found):  # A person has run `compose up`, or it stays in the foreground.
@@ -128,27 +131,36 @@ class Upkeep:
                 await known.disarm(engines, found)
         elif any(each.running for each in found):  # Compose creates all containers before it starts one.
             await known.release(unit)
-        for each in cared.watch.removed(found) if any(each.running for each in found) else ():
-            with suppress(EngineError):  # It then counts as gone.
-                if await engines.has_succeeded(each):
-                    found.append(replace(each, running=False))
-                    duty.tell(f"its container {each.name} has done its job")
-        if services := kept_services.read(unit):
-            cared.watch.expect_only(services)
-        verdict = cared.watch.judge(found, known.with_policy, time.monotonic())
-        duty.report(_EARLY, next(map(_failed_early, verdict.failed_early), None), "no container of it has failed now")
+        if asked := duties.read(unit):
+            verdict = await _judge_project(cared, engines, found, asked)
+        else:
+            verdict = await self._judge_unit(cared.watch, duty, engines, found)
         if verdict.to_start and not duty.holds():
             verdict = containers.Verdict(f"its container {verdict.to_start[0].name} has ended")
         if verdict.fault:
             return replace(result, rc=OcfCode.UNKNOWN_ERROR, exit_reason=verdict.fault)
         for each in verdict.to_start:
-            duty.tell(f"its container {each.name} has ended with exit code {each.exit_code}, and starts again")
+            if each.exit_code or each.ports:  # A worker that ends by design would fill the log.
+                duty.tell(f"its container {each.name} has ended with exit code {each.exit_code}, and starts again")
             with suppress(EngineError):  # It then counts as another crash.
                 await engines.change([each], "start")
         if verdict.is_in_doubt:
             duty.look_in(containers.RESTART_S)
         await cared.rules.keep(duty, engines, found)
         return result
+
+    async def _judge_unit(
+        self, watch: containers.Watch, duty: RepairContext, engines: Engines, found: list[Container]
+    ) -> containers.Verdict:
+        known = self._runner.containers
+        for each in watch.removed(found) if any(each.running for each in found) else ():
+            with suppress(EngineError):  # It then counts as gone.
+                if await engines.has_succeeded(each):
+                    found.append(replace(each, running=False))
+                    duty.tell(f"its container {each.name} has done its job")
+        verdict = watch.judge(found, known.with_policy, time.monotonic(), known.on_failure)
+        duty.report(_EARLY, next(map(_failed_early, verdict.failed_early), None), "no container of it has failed now")
+        return verdict
 
     def _of(self, operation: Operation) -> _Cared:
         if (name := operation.resource) not in self._cared:
@@ -168,6 +180,22 @@ class Upkeep:
         self._addresses.forget(resource)
         if (cared := self._cared.pop(resource, None)) and cared.timer:
             cared.timer.cancel()
+
+
+async def _judge_project(
+    cared: _Cared, engines: Engines, found: list[Container], asked: Mapping[str, duties.Duty]
+) -> containers.Verdict:
+    for each in list(cared.project.list_unexplained(found, asked)):
+        if await engines.was_stopped(each):
+            cared.project.note_stop(each)
+    outcome = cared.project.judge(found, asked, time.monotonic())
+    standing = {key.removeprefix(_TROUBLE) for key in cared.duty.standing if key.startswith(_TROUBLE)}
+    remedy = "see its log. After the repair, type in the project's folder", "docker compose up -d"
+    for name in sorted(standing | outcome.troubles.keys()):
+        text = outcome.troubles.get(name)
+        trouble = HostProblem(Unmet.PART_DOWN, text, *remedy, item=name) if text else None
+        cared.duty.report(_TROUBLE + name, trouble, f"{name} is no longer missed")
+    return containers.Verdict(outcome.fault, tuple(outcome.to_start), outcome.is_in_doubt)
 
 
 def _failed_early(container: Container) -> HostProblem:

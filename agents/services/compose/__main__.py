@@ -8,10 +8,13 @@ from agents.checks.step_program import serve
 from agents.runner.host import StepError
 from agents.services.compose import setup
 from agents.services.compose.facts import Order
+from agents.services.compose.images import Settings
 
 
 def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     order = Order.of(job["order"])
+    for each in Settings.load_all()[:1]:
+        each.tell_run_dir()
     if step == "inspect":
         return asdict(setup.inspect(order))
     if not order.name:
@@ -19,7 +22,8 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     if step == "install":
         setup.install(order, job["resolved"])
     else:
-        {"fetch": setup.fetch, "adopt": setup.adopt, "remove": setup.remove}[step](order)
+        steps = (setup.fetch, setup.adopt, setup.pause, setup.resume, setup.remove)
+        {each.__name__: each for each in steps}[step](order)
     return {}
 
 

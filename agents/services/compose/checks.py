@@ -19,7 +19,8 @@ def locate_report(project: str) -> Path:
 def add_report(result: Result, unit: str) -> Result:
     if not (project := facts.find_project(unit)) or not presence.exists(settings := facts.HOME / f"{project}.json"):
         return result
-    keeper, file = facts.name_keeper(project), locate_report(project)
+    known = json.loads(settings.read_bytes())
+    keeper, file = facts.name_keeper(known.get("keeper") or project), locate_report(project)
     shown, containers = show(keeper), {}
     if shown.get("ActiveState") != "active":
         cause = f"{keeper} does not run, so an update of {project} is neither noted nor copied"
@@ -32,13 +33,20 @@ def add_report(result: Result, unit: str) -> Result:
         remedy = "if that lasts, see", "crm help recipes/compose"
         found = [HostProblem(Unmet.SOFTWARE_MISSING, cause, *remedy, item=item) for item, cause in lacks.items()]
         found += (_of_unhealthy(name) for name, state in containers.items() if docker.is_unhealthy(state))
+        found += map(_of_kept, report.get("kept", ()))
     watched = stamps(file, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
     obstacles = (*result.obstacles, *found)
-    result = replace(result, containers=containers, project_folder=json.loads(settings.read_bytes())["folder"])
+    result = replace(result, containers=containers, project_folder=known["folder"])
     return replace(result, obstacles=obstacles, stamps={**result.stamps, **watched})
+
+
+def _of_kept(name: str) -> HostProblem:
+    cause = f"the container {name} has data that a replaced container had written into itself"
+    remedy = "copy what you need with docker cp, and then"
+    return HostProblem(Unmet.PART_STAYS, cause, remedy, command_line(("docker", "rm", name)), item=name)
 
 
 def _of_unhealthy(name: str) -> HostProblem:
     # The monitor restarts only a container that has been healthy. Another start would not help a bad update.
-    cause = f"the health check of its container {name} fails. A start on another node would wait for it, and fail"
+    cause = f"the health check of its container {name} fails"
     return HostProblem(Unmet.PART_DOWN, cause, "see", command_line(("docker", "logs", name)), item=name)

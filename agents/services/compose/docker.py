@@ -9,7 +9,7 @@ import json
 import os
 import socket
 import subprocess
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager
 from dataclasses import dataclass
 from datetime import datetime
@@ -22,7 +22,7 @@ from agents.common.process import programs
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
-from agents.services.compose.project import Json, is_one_off, read_label
+from agents.services.compose.project import Json, is_anonymous, is_one_off, read_label
 
 RUN = Path("/run")
 ANSWER_S: Final = 60
@@ -32,6 +32,8 @@ CONTAINERD: Final = Path("/var/lib/containerd")
 """containerd's image store is here, if Docker uses the machine's containerd."""
 OVERRIDE: Final = "vigil-images.json"
 """The name of the file with which a start chooses images."""
+ROOTS_HOME: Final = "/root"
+ENDED: Final = ("created", "exited", "dead")
 
 
 class NotFound(StepError):
@@ -46,6 +48,8 @@ class Invocation:
     folder: str
     files: Sequence[str] = ()
     env_files: Sequence[str] = ()
+    home: str = ROOTS_HOME
+    """What `~` means in the files."""
 
     @classmethod
     def of(cls, container: Json) -> Invocation:
@@ -56,23 +60,40 @@ class Invocation:
         files = [each for each in files if Path(each).name != OVERRIDE]
         return cls(read_label(container, "project"), read_label(container, "project.working_dir"), files, env_files)
 
-    def run(self, *words: str, more: Sequence[str] = (), limit_s: float = ANSWER_S) -> str:
-        """Return the output of Compose. `more`: further files. Raise StepError."""
-        options = ["--project-name", self.name, "--project-directory", self.folder, "--profile", "*"]
+    def run(
+        self,
+        *words: str,
+        profiles: Iterable[str] = ("*",),
+        more: Sequence[str] = (),
+        text: str = "",
+        limit_s: float = ANSWER_S,
+    ) -> str:
+        """Return the output of Compose. `more`: further files. `text`: its input. Raise StepError."""
+        options = ["--project-name", self.name, "--project-directory", self.folder]
+        options += [word for each in profiles for word in ("--profile", each)]
         options += [word for each in (*self.files, *more) for word in ("--file", each)]
         options += [word for each in self.env_files for word in ("--env-file", each)]
-        return run_compose(*options, *words, folder=self.folder, limit_s=limit_s)
+        return run_compose(*options, *words, folder=self.folder, home=self.home, text=text, limit_s=limit_s)
 
-    def resolve(self, *options: str) -> Json:
-        return dict(json.loads(self.run("config", "--format", "json", *options)))
+    def resolve(self, used: Collection[str]) -> Json:
+        """Return the project with all profiles, or at least with the services that are used. Raise StepError."""
+        try:
+            return dict(json.loads(self.run("config", "--format", "json")))
+        except StepError:  # A profile that nobody uses may lack its env_file.
+            if not (services := sorted({*used} & {*self.run("config", "--services").split()})):
+                raise
+            return dict(json.loads(self.run("config", "--format", "json", "--", *services, profiles=())))
 
 
-def run_compose(*words: str, folder: str = "/", limit_s: float = ANSWER_S) -> str:
+def run_compose(
+    *words: str, folder: str = "/", home: str = ROOTS_HOME, text: str = "", limit_s: float = ANSWER_S
+) -> str:
     # The set-up and each start have to resolve the files alike, so no other variable reaches them.
-    variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": "/root", "PWD": folder}
+    variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": home, "PWD": folder}
+    variables["DOCKER_CONFIG"] = f"{ROOTS_HOME}/.docker"  # Otherwise root would run the plugins of that home.
     command = ("docker", f"--host=unix://{RUN}/docker.sock", "compose", *words)
     try:
-        ended = programs.run(command, env=variables, cwd=folder, limit_s=limit_s)
+        ended = programs.run(command, text=text, env=variables, cwd=folder, limit_s=limit_s)
     except subprocess.TimeoutExpired:
         raise StepError(f"docker compose has not ended within {limit_s:.0f} s") from None
     if ended.returncode:
@@ -82,7 +103,12 @@ def run_compose(*words: str, folder: str = "/", limit_s: float = ANSWER_S) -> st
 
 @contextmanager
 def request(
-    method: str, path: str, body: bytes | Iterable[bytes] | None = None, limit_s: float | None = ANSWER_S, **query: str
+    method: str,
+    path: str,
+    body: bytes | Iterable[bytes] | None = None,
+    limit_s: float | None = ANSWER_S,
+    /,
+    **query: str,
 ) -> Iterator[http.client.HTTPResponse]:
     """Yield the engine's answer. Raise StepError or OSError."""
     if not presence.exists(RUN / "docker.pid"):
@@ -98,7 +124,7 @@ def request(
             answer = connection.getresponse()
             if answer.status >= http.HTTPStatus.BAD_REQUEST:
                 error = NotFound if answer.status == http.HTTPStatus.NOT_FOUND else StepError
-                raise error(f"Docker refuses: {json.load(answer).get('message')}")
+                raise error(f"Docker refuses: {json.loads(answer.read() or '{}').get('message', answer.reason)}")
             yield answer
         except http.client.HTTPException as error:
             raise StepError(f"Docker has broken off its answer: {error!r}") from None
@@ -138,10 +164,34 @@ def tag(image: str, name: str) -> None:
     call("POST", f"/images/{image}/tag", repo=name)
 
 
-def list_containers(project: str = "") -> list[Json]:
-    """Return the short descriptions of a project's containers, or of those of all projects."""
-    label = f"{COMPOSE}.project={project}" if project else f"{COMPOSE}.project"
-    return list(call("GET", "/containers/json", all="1", filters=json.dumps({"label": [label]})))
+def read_root() -> str:
+    return str(call("GET", "/info")["DockerRootDir"])
+
+
+def list_containers(project: str) -> list[Json]:
+    """Return the short descriptions of the containers of a project's services.
+
+    A hook has the labels `project` and `service`, too, and so has any container from an image that Compose has built.
+    """
+    labels = [f"{COMPOSE}.project={project}", f"{COMPOSE}.config-hash"]
+    return list(call("GET", "/containers/json", all="1", filters=json.dumps({"label": labels})))
+
+
+def list_anonymous(container: Json) -> dict[str, str]:
+    """Return the path of each anonymous volume in a container."""
+    return {each["Name"]: each["Destination"] for each in container.get("Mounts") or () if is_anonymous(each)}
+
+
+def format_mount(volume: str, path: str) -> Json:
+    return {"Type": "volume", "Source": volume, "Target": path, "VolumeOptions": {"NoCopy": True}}
+
+
+def create_idle(image: str, labels: Mapping[str, str], mounts: Sequence[Json] = (), name: str = "") -> str:
+    """Create a container that can never run. Return its id. containerd's store unpacks the image for it."""
+    host = {"NetworkMode": "none", "Mounts": mounts}
+    values = {"Image": image, "Entrypoint": ["/never-started"], "Labels": labels, "HostConfig": host}
+    with request("POST", "/containers/create", json.dumps(values).encode(), STREAM_S, name=name) as answer:
+        return str(json.load(answer)["Id"])
 
 
 def describe(containers: Iterable[Json]) -> list[Json]:
@@ -149,9 +199,9 @@ def describe(containers: Iterable[Json]) -> list[Json]:
     return list(filter(None, (find(f"/containers/{each['Id']}/json") for each in containers)))
 
 
-def read_states(project: str) -> dict[str, str]:
+def read_states(containers: Iterable[Json]) -> dict[str, str]:
     """Return how each container of a project is, in words that follow its name."""
-    found = (Container.of(DOCKER, each) for each in describe(list_containers(project)) if not is_one_off(each))
+    found = (Container.of(DOCKER, each) for each in containers if not is_one_off(each))
     return {each.name: _describe_state(each) for each in sorted(found, key=lambda each: each.name)}
 
 
@@ -166,16 +216,6 @@ def _describe_state(container: Container) -> str:
     if not container.running:
         return f"has ended with exit code {container.exit_code}" if container.started_s > 0 else "has not started"
     return f"runs, and is {container.health}" if container.health else "runs, and has no health check"
-
-
-def remove_ended(project: str) -> None:
-    """Remove a project's containers that do not run. Their volumes stay."""
-    for each in list_containers(project):
-        if each["State"] in ("created", "exited", "dead"):
-            try:
-                call("DELETE", f"/containers/{each['Id']}")
-            except NotFound:
-                continue
 
 
 def read_age(image: Json) -> float:

@@ -8,19 +8,21 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.formats.step_values import known
-from agents.runner.containers import kept_services
+from agents.runner.containers import duties
 from agents.storage.drbd.facts import COMPOSE_HOME, COMPOSE_UNIT
 
 NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,47}")
 """The names that Compose gives a project, as far as they fit into the name of a volume."""
 HOME = Path(COMPOSE_HOME)
-RUN = kept_services.FOLDER
+RUN = duties.FOLDER
 PORTS: Final = range(5479, 5469, -1)
 """firewalld's service `vigil` opens these. Mirrored folders take them from the other end."""
 START_S: Final = 600
 LEAST_STOP_S: Final = 90
 LOG_MARK: Final = " | "
 """It stands between the name of a container and a line of its log."""
+_NEWER: Final = ("keeper", "followed")
+"""A node of 0.6.0 refuses an order with one of these fields."""
 _UNIT: Final = re.compile(rf"{COMPOSE_UNIT}({NAME.pattern})\.service")
 
 
@@ -28,8 +30,14 @@ def name_unit(project: str) -> str:
     return f"{COMPOSE_UNIT}{project}.service"
 
 
-def name_keeper(project: str) -> str:
-    return f"vigil-images-{project}.service"
+def name_keeper(keeper: str) -> str:
+    """`keeper`: the name of the first project of its service."""
+    return f"vigil-images-{keeper}.service"
+
+
+def locate_record(project: str) -> str:
+    """Return the folder of a project's record, which follows with its data."""
+    return f"{COMPOSE_HOME}/{project}"
 
 
 def find_project(unit: str) -> str:
@@ -39,7 +47,10 @@ def find_project(unit: str) -> str:
 
 @dataclass(frozen=True, slots=True)
 class Order:
-    """The parameters of a step. `paths`, `volumes` and `networks`: what the node is asked to look for."""
+    """The parameters of a step. `paths`, `volumes` and `networks`: what the node is asked to look for.
+
+    `followed`: the folders of the service's other projects.
+    """
 
     name: str = ""
     folder: str = ""
@@ -52,17 +63,21 @@ class Order:
     volumes: Sequence[str] = ()
     networks: Sequence[str] = ()
     is_mirrored: bool = False
+    keeper: str = ""
+    followed: Sequence[str] = ()
 
     def __post_init__(self) -> None:
         if not (NAME.fullmatch(self.name) if self.name else self.folder):
             raise ValueError(f"the project is called {self.name!r}; expected up to 48 small letters, digits, _ and -")
+        if self.keeper and not NAME.fullmatch(self.keeper):
+            raise ValueError(f"the keeper is called {self.keeper!r}; expected the name of a project")
         if self.folder and not (self.folder.startswith("/") and self.folder.isprintable()):
             raise ValueError(f"the folder is {self.folder!r}; expected a whole path, such as /srv/shop")
         if not all(type(each) is int and 0 <= each < 1 << 16 for each in (self.port, self.stop_s)):
             raise ValueError("expected numbers for the port and the time")
 
     def text(self) -> str:
-        return json.dumps(asdict(self))
+        return json.dumps({name: value for name, value in asdict(self).items() if value or name not in _NEWER})
 
     @classmethod
     def of(cls, text: str) -> Order:
@@ -86,10 +101,20 @@ class Survey:
     paths: Sequence[str] = ()
     volumes: Sequence[str] = ()
     networks: Sequence[str] = ()
-    services: Sequence[str] = ()
-    """Those that a start would bring up now."""
-    removed: Sequence[str] = ()
-    """The services of profiles that a person has brought up after the set-up, and has taken down again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Neighbour:
+    """A project of a node. It shares a network or a folder with the projects `tied`, and with `strangers`.
+
+    `rank` orders the starts: 1 if it publishes a port, as a proxy does, and 2 if it runs in the network of another one.
+    """
+
+    name: str
+    folder: str
+    tied: Sequence[str] = ()
+    strangers: Sequence[str] = ()
+    rank: int = 0
 
 
 @dataclass(frozen=True, slots=True)
@@ -104,6 +129,13 @@ class Host:
     has_record: bool = False
     port: int = 0
     """That of its keeper, if it has one."""
+    keeper: str = ""
+    projects: Sequence[Neighbour] = ()
+    """All that run on this node, or whose data it has."""
+    folder: str = ""
+    """The real path of the order's folder."""
+    is_older: bool = False
+    """It runs 0.6.0."""
     free_ports: Sequence[int] = ()
     lacks: Sequence[str] = ()
     survey: Survey = field(default_factory=Survey)
@@ -111,7 +143,7 @@ class Host:
     """The state of each container, in words."""
     restarting: Sequence[str] = ()
     private: Sequence[str] = ()
-    """The places with data that cannot follow: in a container's layer, or in an anonymous or external volume."""
+    """The places with data that cannot follow, because they are in a container's layer."""
     listens: Sequence[tuple[str, int]] = ()
     stop_s: int = LEAST_STOP_S
     files: Sequence[str] = ()
@@ -120,5 +152,7 @@ class Host:
 
     @classmethod
     def of(cls, sent: Mapping[str, Any]) -> Host:
-        made: Host = known(cls, {**sent, "survey": known(Survey, sent.get("survey", {}))})
+        projects = [known(Neighbour, each) for each in sent.get("projects", ())]
+        parts = {"survey": known(Survey, sent.get("survey", {})), "projects": projects}
+        made: Host = known(cls, {**sent, **parts, "is_older": "projects" not in sent})
         return made

@@ -1,15 +1,17 @@
 """Copies images between the nodes of a project, over the mutual TLS of the members.
 
 Theory of operation. A spare asks, so no node can write to another one. The node with the record tells the ids, and
-gives only those images. Docker computes the id of what it loads, so an image with the right id is whole. But a power
-cut soon after the load leaves that id with empty files. So a mark stands for each copy until it is flushed, and an
-image with a mark counts as missing.
+gives only those images. Docker computes the id of what it loads, so an image with the right id is the right one. But a
+power cut soon after the load leaves that id with empty files. So a mark stands for each copy until it is flushed, and
+an image with a mark counts as missing. With containerd's store, an id proves only the manifest (moby issue 49473). An
+image also counts as missing until a container has been created from it on this node.
 
 A copy gets a name of its own, so that it does not count as dangling. The names that people use change only at a start.
 """
 
 import fcntl
 import json
+import os
 import re
 import shutil
 from collections.abc import Iterator, Mapping
@@ -49,6 +51,22 @@ class Settings:
     peers: list[str]
     port: int
     resolved: str
+    keeper: str = ""
+    """The project after which its keeper is named, if that is another one."""
+
+    @property
+    def keeper_name(self) -> str:
+        return self.keeper or self.name
+
+    @staticmethod
+    def load_all(keeper: str = "") -> list[Settings]:
+        """Return those of all projects, or of one keeper."""
+        found = (Settings.load(each.stem) for each in sorted(presence.glob(facts.HOME, "*.json")))
+        return [each for each in found if keeper in ("", each.keeper_name)]
+
+    def tell_run_dir(self) -> None:
+        """Let this process find the agents' files, also if the daemon has another folder than the usual one."""
+        os.environ.setdefault("VIGIL_RUN_DIR", str(Path(self.resolved).parent))
 
     @staticmethod
     def locate(project: str) -> Path:
@@ -99,13 +117,21 @@ class Exchange:
     def serve(self, link: Link) -> None:
         """Answer one question of a spare."""
         link.identify(self._settings.read_names(*self._settings.peers))
-        image = link.receive().get("image")
-        wanted = found.wanted if (found := record.read(self._settings.name)) else None
+        asked = link.receive()
+        image, name = asked.get("image"), asked.get("project", self._settings.name)
         try:
+            if name != self._settings.name:
+                other = next(
+                    (each for each in Settings.load_all(self._settings.keeper_name) if each.name == name), None
+                )
+                if other is None:
+                    raise StepError("its keeper does not have that project")
+                link.identify(other.read_names(*other.peers))
+            wanted = found.wanted if (found := record.read(name)) else None
             if image is None:
-                link.send(wanted=wanted, survey=outlook.read(self._settings.name))
+                link.send(wanted=wanted, survey=outlook.read(name))
             # After a planned move the record is on the node that asks, and this one has kept the image.
-            elif image in (wanted or ()) or image in list_kept(self._settings.name).values():
+            elif image in (wanted or ()) or image in list_kept(name).values():
                 _give(link, image)
             else:
                 link.send(refused="the project does not use that image")
@@ -115,7 +141,7 @@ class Exchange:
     def ask_wanted(self) -> dict[str, str] | None:
         """Return the images of the node that has the data; None if no other node has them. Raise FAILURES."""
         with self._call() as link:
-            link.send()
+            link.send(project=self._settings.name)
             answer = link.receive()
         if wanted := answer["wanted"]:
             self.survey = known(Survey, answer["survey"])
@@ -129,20 +155,24 @@ class Exchange:
             fcntl.flock(lock, fcntl.LOCK_EX)  # Two projects can have the same image.
             for image in list_missing(wanted):
                 try:
-                    self._copy(image)
+                    self._copy(image, wanted[image])
                 except FAILURES as error:
                     failed[image] = str(error)
         return failed
 
-    def _copy(self, image: str) -> None:
+    def _copy(self, image: str, name: str) -> None:
         if presence.exists(mark := _locate_mark(image)):
             with suppress(docker.NotFound):
                 docker.call("DELETE", f"/images/{image}", force="1")
             durable.delete(mark)
         with self._call() as link:
             durable.write(mark, "")
+            _locate_proof(image).unlink(missing_ok=True)
             try:
-                _take(link, image)
+                _take(link, self._settings.name, image)
+                if why := _try_out(image):
+                    advice = f"If {name} was pulled, the other node may lack its layers; pull it on this one"
+                    raise StepError(f"no container can be created from it ({why}). {advice}")
                 docker.tag(image, _name_kept(self._settings.name, image))
             finally:
                 docker.flush_images()
@@ -167,7 +197,29 @@ class Exchange:
 
 
 def list_missing(wanted: Mapping[str, str]) -> list[str]:
-    return [each for each in wanted if presence.exists(_locate_mark(each)) or not docker.find_image(each)]
+    return [each for each in wanted if presence.exists(_locate_mark(each)) or _try_out(each)]
+
+
+def _try_out(image: str) -> str:
+    """Return why no container can be created from an image, or "". A success lasts until the next boot."""
+    proof = _locate_proof(image)
+    if not docker.find_image(image):
+        proof.unlink(missing_ok=True)
+        return "Docker does not have it"
+    if not presence.exists(proof):
+        try:
+            trial = docker.create_idle(image, {"vigil.trial": ""})
+        except StepError as error:
+            return str(error)
+        with suppress(docker.NotFound):
+            docker.call("DELETE", f"/containers/{trial}", v="1")
+        facts.RUN.mkdir(0o700, exist_ok=True)
+        proof.touch()
+    return ""
+
+
+def _locate_proof(image: str) -> Path:
+    return facts.RUN / f"{image.partition(':')[2]}.tried"
 
 
 def _locate_mark(image: str) -> Path:
@@ -214,10 +266,10 @@ def _give(link: Link, image: str) -> None:
     link.send_bytes(b"")
 
 
-def _take(link: Link, image: str) -> None:
+def _take(link: Link, project: str, image: str) -> None:
     root = min(docker.locate_images(), key=lambda each: shutil.disk_usage(each).free)
     room = (shutil.disk_usage(root).free - RESERVE_BYTES) // ROOM_FACTOR
-    link.send(image=image)
+    link.send(project=project, image=image)
     lack = StepError(f"{root} has too little room for it")
     if link.receive()["size"] > room:
         raise lack

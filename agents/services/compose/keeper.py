@@ -1,8 +1,9 @@
-"""Runs on both nodes of a project, all the time: `python -m agents.services.compose.keeper PROJECT`.
+"""Runs on both nodes of a service, all the time: `python -m agents.services.compose.keeper NAME`.
 
-Theory of operation. Where the data are, it notes the image of each new container, and gives images to the spare. On the
-spare it fetches them, and removes the project's ended containers, so that nobody starts one there. It tells the
-cluster of one that runs. What the node lacks, and how its containers are, stands in a file for `checks`.
+Theory of operation. One process with one port serves all projects of a service. Where the data are, it notes the image
+of each new container, and gives images to the spare. On the spare it fetches them, and removes the ended containers
+that have no data, so that nobody starts one there. It tells the cluster of one that runs.
+What the node lacks, and how its containers are, stands in a file for `checks`.
 
 `docker compose up` gives containers their restart policies again, until the next monitor. So the keeper leaves a
 standing guard, which switches them off at the next boot.
@@ -12,7 +13,7 @@ import json
 import sys
 import threading
 import time
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
 from pathlib import Path
 from typing import Final
@@ -25,7 +26,7 @@ from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, outlook, record
+from agents.services.compose import checks, docker, facts, images, leftovers, outlook, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.storage.mirror.transfer.connection import Certificates, Server
 from agents.storage.mirror.transfer.link_port import LinkPort
@@ -42,31 +43,44 @@ class Keeper:
         self._wanted: Mapping[str, str] = {}
         self._failed: dict[str, str] = {}
         self._reported: set[str] = set()
+        self._staying: set[str] = set()
+        self._kept: Sequence[str] = ()
         self._lookout = outlook.Lookout(settings.name, settings.node, settings.describe)
         self._retry_s = self._probe_s = 0.0
 
     def do_round(self, now_s: float) -> None:
         name = self._settings.name
         try:
+            self._kept = leftovers.list_kept(name)
             if found := record.note_containers(name, self._settings.node):
                 images.keep_only(name, found.wanted)
                 if found.wanted != self._wanted:  # After a power cut, this node may be the only one with a new image.
                     docker.flush_images()
                 self._wanted = found.wanted
-                self._tell({}, docker.read_states(name))
-                self._lookout.look(found, now_s)
+                self._staying.clear()
+                self._tell({}, docker.read_states(containers := docker.describe(docker.list_containers(name))))
+                self._lookout.look(found, containers, now_s)
+                self._fetch_pruned(now_s)
             else:
                 self._lookout.forget()
                 self._be_spare(now_s)
         except FAILURES as error:
             self._tell({"unknown": f"it cannot keep the images of {name} up to date: {error}"})
 
+    def _fetch_pruned(self, now_s: float) -> None:
+        """Get the images of hooks and finished jobs back, which a prune takes because no container has them."""
+        if now_s >= self._retry_s and (
+            gone := {each: name for each, name in self._wanted.items() if not docker.find_image(each)}
+        ):
+            self._retry_s = now_s + RETRY_S
+            self._exchange.fetch(gone)
+
     def _be_spare(self, now_s: float) -> None:
         name = self._settings.name
         if wanted := self._exchange.ask_wanted():
             self._wanted = wanted
             if record.read(name) is None:
-                docker.remove_ended(name)
+                leftovers.remove_empty(name, self._staying, self._exchange.survey.folders.__contains__)
                 self._report_second_copy(now_s)
         missing = images.list_missing(self._wanted)
         if missing and (now_s >= self._retry_s or not self._failed.keys() >= set(missing)):
@@ -107,20 +121,24 @@ class Keeper:
 
     def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None) -> None:
         file = checks.locate_report(self._settings.name)
-        text = json.dumps({"lacks": lacks, "containers": containers or {}})
+        text = json.dumps({"lacks": lacks, "containers": containers or {}, "kept": self._kept})
         if not presence.exists(file) or file.read_text("utf-8") != text:
             durable.write(file, text)
             sys.stderr.writelines(f"{each}\n" for each in lacks.values())
 
 
-def _note_creations(settings: Settings) -> None:
+def _note_creations(projects: Sequence[Settings]) -> None:
     """Note each container as soon as it is created. A round reports the errors."""
-    wanted = {"type": ["container"], "event": ["create"], "label": [f"{COMPOSE}.project={settings.name}"]}
+    wanted = {"type": ["container"], "event": ["create"], "label": [f"{COMPOSE}.config-hash"]}
     while True:
         with suppress(*FAILURES), docker.request("GET", "/events", None, None, filters=json.dumps(wanted)) as events:
-            record.note_containers(settings.name, settings.node)
-            for _ in events:
-                record.note_containers(settings.name, settings.node)
+            for each in projects:
+                with suppress(*FAILURES):
+                    record.note_containers(each.name, each.node)
+            for line in events:
+                name = json.loads(line)["Actor"]["Attributes"].get(f"{COMPOSE}.project")
+                for each in (each for each in projects if each.name == name):
+                    record.note_containers(each.name, each.node)
         time.sleep(LISTEN_AGAIN_S)
 
 
@@ -146,21 +164,24 @@ class Listener:
         self._server = self._shown = None
 
 
-def main(project: str) -> None:
+def main(name: str) -> None:
     imports.load_all()
-    settings, root = Settings.load(project), ""
-    pulse.begin(f"the keeper of {project}", str(Path(settings.resolved).parent))
+    if not (projects := Settings.load_all(name)):
+        raise SystemExit(f"{facts.HOME} has no project for the keeper {name}")
+    first, root = min(projects, key=lambda each: each.name != name), ""
+    first.tell_run_dir()
+    pulse.begin(f"the keeper of {name}", str(Path(first.resolved).parent))
     facts.RUN.mkdir(0o700, exist_ok=True)
-    threading.Thread(target=_note_creations, args=(settings,), daemon=True).start()
+    threading.Thread(target=_note_creations, args=(projects,), daemon=True).start()
     with suppress(*FAILURES):
-        root = docker.call("GET", "/info")["DockerRootDir"]
-    boot_guard.guard(facts.name_keeper(project), [Named(DOCKER, project=project)], root)
-    exchange = Exchange(settings)
-    keeper, listener = Keeper(settings, exchange), Listener(settings.port, exchange)
+        root = docker.read_root()
+    boot_guard.guard(facts.name_keeper(name), [Named(DOCKER, project=each.name) for each in projects], root)
+    keepers, listener = [Keeper(each, Exchange(each)) for each in projects], Listener(first.port, Exchange(first))
     while True:
         with suppress(*FAILURES):  # The daemon may not have written its settings yet. The spare reports a silent port.
             listener.open()
-        keeper.do_round(time.monotonic())
+        for keeper in keepers:
+            keeper.do_round(time.monotonic())
         time.sleep(ROUND_S)
 
 

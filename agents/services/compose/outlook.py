@@ -6,9 +6,9 @@ node, and the spare fetches that with the list of images. So the spare reports e
 
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from dataclasses import asdict, replace
+from dataclasses import asdict, dataclass, replace
 from ipaddress import ip_address
 from pathlib import Path
 from typing import Final
@@ -18,17 +18,52 @@ from agents.common.foreign_text import command_line
 from agents.common.linux import durable, presence
 from agents.common.secrecy import covered
 from agents.network.cloud import inspection as cloud
-from agents.runner.containers import kept_services
+from agents.runner.containers import duties
+from agents.runner.containers.container_names import DOCKER
+from agents.runner.containers.engine import Container
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, mirrored, places, project, record
+from agents.services.compose import agreement, docker, facts, mirrored, networks, places, project, record, volumes
+from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Order, Survey
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
 from agents.services.units import address
+from agents.services.units.writes import layers
 
 AGAIN_S: Final = 3600
-"""The survey is repeated after this time, for the files that the project only includes."""
+"""The survey is repeated after this time, for what has changed outside the project's files."""
 FAILED_AGAIN_S: Final = 60
+
+
+@dataclass(frozen=True, slots=True)
+class Look:
+    """A project as Compose resolves it now. `services`: those that a start would bring up. `files`: its sources."""
+
+    survey: Survey
+    config: Json = frozendict()
+    services: Sequence[str] = ()
+    removed: Sequence[str] = ()
+    """The services of profiles that a person has brought up after the set-up, and has taken down again."""
+    files: Sequence[str] = ()
+
+    def added_to(self, old: Record, *, has_new_containers: bool) -> Record:
+        """Return a record with what the monitor and another node need. Only a person's `up` changes an image."""
+        if not self.services:
+            return old
+        helpers = {name: old.helpers.get(name, "") for name in project.list_helpers(self.config, self.services)}
+        for name in (name for name, image in helpers.items() if has_new_containers or not image):
+            helpers[name] = docker.find_image(name).get("Id", helpers[name])
+        nets = project.list_networks(self.config, self.services)
+        stores = [each["name"] for each in (self.config.get("volumes") or {}).values()]
+        return replace(
+            old,
+            images={name: each for name, each in old.images.items() if name not in self.removed},
+            duties={name: list(each) for name, each in project.read_duties(self.config, self.services).items()},
+            helpers={name: image for name, image in helpers.items() if image},
+            # `down` removes them, but the next start needs them.
+            networks={name: old.networks[name] for name in nets if name in old.networks} | networks.describe(nets),
+            volumes={name: old.volumes[name] for name in stores if name in old.volumes} | volumes.describe(stores),
+        )
 
 
 class Lookout:
@@ -40,42 +75,62 @@ class Lookout:
     def __init__(self, name: str, node: str, describe: Callable[[str], str] = str) -> None:
         self._name, self._node, self._describe, self._due_s = name, node, describe, 0.0
         self._basis: object = None
-        self._root, self._survey = "", Survey()
+        self._seen: object = None
+        self._root, self._look = "", Look(Survey())
 
-    def look(self, found: Record, now_s: float) -> None:
-        called = found.invocation
-        basis = found, list(map(_read_change_ns, (*called.files, *called.env_files, f"{called.folder}/.env")))
-        if basis != self._basis or now_s >= self._due_s:
-            self._root, self._survey = _ask_root(), survey_now(found)
-            self._basis, self._due_s = basis, now_s + (FAILED_AGAIN_S if self._survey.problems else AGAIN_S)
-            if found.node == self._node:  # Otherwise the project has not started here yet.
-                self._note_services(self._survey)
-        again = command_line(("crm", "protect", "--compose", called.folder))
+    def look(self, found: Record, containers: Sequence[Json], now_s: float) -> None:
+        is_here = found.node == self._node  # Otherwise the project has not started here yet.
+        if is_here:
+            found = record.change(self._name, lambda old: note_anonymous(old, containers)) or found
+        if (basis := self._read_basis(found)) != self._basis or now_s >= self._due_s:
+            self._root, self._look = docker.read_root(), survey_now(found)
+            self._basis = basis
+            self._due_s = now_s + (FAILED_AGAIN_S if self._look.survey.problems else AGAIN_S)
+            if is_here:
+                self._note(found)
+        survey = self._look.survey
+        again = command_line(("crm", "protect", "--compose", found.invocation.folder))
         staying = (
             f"{each} does not follow, so the project would not start. On {self._describe(found.node)}, type:  {again}"
-            for each in list_staying(found, self._survey.folders, self._root)
+            for each in list_staying(found, survey.folders, self._root)
         )
-        new = (
-            f"{each}. If that is meant, type:  {again}" for each in self._survey.limits if each not in found.accepted
-        )
-        text = json.dumps(asdict(replace(self._survey, problems=[*staying, *self._survey.problems, *new], limits=())))
+        new = (f"{each}. If that is meant, type:  {again}" for each in survey.limits if each not in found.accepted)
+        text = json.dumps(asdict(replace(survey, problems=[*staying, *survey.problems, *new], limits=())))
         if json.loads(text) != read(self._name):
             durable.write(_locate(self._name), text)
 
-    def _note_services(self, survey: Survey) -> None:
-        """Let the monitor and the next start do without the services that a person has removed."""
+    def _read_basis(self, found: Record) -> object:
+        called = found.invocation
+        files = (*called.files, *called.env_files, f"{called.folder}/.env", *self._look.files)
+        return (
+            called,
+            found.node,
+            found.seen,
+            found.images,
+            found.accepted,
+            {each: _read_change_ns(each) for each in files},
+        )
 
-        def edit(old: Record) -> Record:
-            return replace(old, images={name: each for name, each in old.images.items() if name not in survey.removed})
-
-        record.change(self._name, edit)
-        durable.write(kept_services.locate(facts.name_unit(self._name)), " ".join(survey.services))
+    def _note(self, found: Record) -> None:
+        has_new, self._seen = self._seen not in (None, found.seen), found.seen
+        if noted := record.change(self._name, lambda old: self._look.added_to(old, has_new_containers=has_new)):
+            duties.write(facts.name_unit(self._name), noted.duties)
 
     def forget(self) -> None:
         """Note that the data are elsewhere, where they can change."""
-        self._basis = None
-        for each in (_locate(self._name), kept_services.locate(facts.name_unit(self._name))):
+        self._basis = self._seen = None
+        for each in (_locate(self._name), duties.locate(facts.name_unit(self._name))):
             each.unlink(missing_ok=True)
+
+
+def note_anonymous(found: Record, containers: Sequence[Json]) -> Record:
+    def is_filled(container: Json, volume: str) -> bool:
+        own = Container.of(DOCKER, container)
+        private = tuple(each for each in own.private if Path(each[0]).parent.name == volume)
+        has_moved = any(follows(found.invocation.name, Path(folder)) for folder, _ in private)
+        return has_moved or bool(layers.places_of_folders(replace(own, private=private)))
+
+    return found.with_anonymous(containers, is_filled)
 
 
 def _read_change_ns(path: str) -> int:
@@ -95,26 +150,50 @@ def _locate(name: str) -> Path:
     return facts.RUN / f"{name}.survey"
 
 
-def _ask_root() -> str:
-    return str(docker.call("GET", "/info")["DockerRootDir"])
-
-
-def survey_now(found: Record) -> Survey:
+def survey_now(found: Record) -> Look:
     """Judge what a start would do now, and compare that with the containers that run."""
     called = found.invocation
-    try:
-        config = called.resolve()
-    except StepError as error:
-        text = f"Compose cannot read the files of {called.name}: {covered(str(error))}"
-        if not all(map(os.path.exists, called.files)):  # Only a new container tells the names of its files.
-            text += ". If you have renamed a file, type:  docker compose up -d --force-recreate"
-        return Survey(problems=[text])
-    site = project.Site(os.path.realpath(called.folder), _ask_root(), _find_service_address(config), places.look_at)
     containers = docker.describe(docker.list_containers(called.name))
-    removed = project.list_removed(config, found.images.keys() - found.chosen, containers)
-    services = project.choose_started(config, found.images.keys() - removed, found.chosen)
+    try:
+        config = called.resolve(found.images)
+        removed = project.list_removed(config, found.images.keys() - found.chosen, containers)
+        services = project.choose_started(config, found.images.keys() - removed, found.chosen)
+        own = [each for each in containers if project.read_label(each, "service") in services]
+        site = read_site(called, _find_service_address(config), lambda path: follows(called.name, Path(path)))
+        return replace(judge(called, config, services, own, site), removed=removed)
+    except StepError as error:
+        return Look(Survey(problems=[explain(called, error)]))
+
+
+def explain(called: Invocation, error: StepError) -> str:
+    text = f"Compose cannot read the files of {called.name}: {covered(str(error))}"
+    if not all(map(os.path.exists, called.files)):  # Only a new container tells the names of its files.
+        return f"{text}. If you have renamed a file, type:  docker compose up -d --force-recreate"
+    unset = ", ".join(agreement.list_unset(called)[: project.MAX_NAMED])
+    return f"{text}. If your shell or a script sets {unset}, put that into {called.folder}/.env" if unset else text
+
+
+def read_site(called: Invocation, ip: str, follows_already: Callable[[str], bool]) -> project.Site:
+    nets = {each["Name"]: each for each in docker.call("GET", "/networks")}
+    stores = {each["Name"]: each for each in docker.call("GET", "/volumes").get("Volumes") or ()}
+    folder = os.path.realpath(called.folder)
+    return project.Site(folder, docker.read_root(), ip, places.look_at, nets, stores, follows_already)
+
+
+def judge(
+    called: Invocation, config: Json, services: Sequence[str], containers: Sequence[Json], site: project.Site
+) -> Look:
+    """Survey some services, with Compose's verdict on their containers. Raise StepError."""
     own = [each for each in containers if project.read_label(each, "service") in services]
-    return replace(project.survey(config, services, own, (), site), services=services, removed=removed)
+    differing = {project.read_label(each, "service") for each in agreement.list_differing(called, config, own)}
+    has_secrets = bool(config.get("secrets") or config.get("configs"))
+    judgement = project.Judgement(
+        differing,
+        agreement.list_unset(called) if differing else (),
+        agreement.read_variables(called) if has_secrets else (),
+    )
+    files = agreement.list_files(called, services, project.list_profiles(config, services))
+    return Look(project.survey(config, services, containers, files, site, judgement), config, services, files=files)
 
 
 def _find_service_address(config: Json) -> str:
@@ -133,17 +212,25 @@ def _is_own(ip: str) -> bool:
 
 def list_staying(found: Record, folders: Iterable[str], root: str) -> Iterator[str]:
     """Yield the names of those written folders and volumes that do not go with the record."""
-    for each in map(Path, sorted({*folders} - {os.path.realpath(found.invocation.folder)})):
-        if not _follows(found.invocation.name, each):
-            yield f"the volume {each.parent.name}" if each.is_relative_to(root) else str(each)
+    anonymous = {project.locate_volume(root, name): name for name in found.anonymous}
+    named = {*folders} - anonymous.keys() - {os.path.realpath(found.invocation.folder)}
+    for each in sorted(named | {folder for folder, name in anonymous.items() if name in found.filled}):
+        if follows(found.invocation.name, Path(each)):
+            continue
+        if each in anonymous:
+            service, _, path = found.anonymous[anonymous[each]]
+            yield f"the anonymous volume of {service} at {path}"
+        else:
+            yield f"the volume {Path(each).parent.name}" if Path(each).is_relative_to(root) else each
 
 
-def _follows(name: str, folder: Path) -> bool:
-    if not presence.exists(folder):
+def follows(name: str, path: Path) -> bool:
+    """Return whether a path is on the volume or in the mirror that has a project's record."""
+    if not presence.exists(path):
         return False
     if mirrored.is_used(name):
-        return mirrored.is_source_of(folder)
-    return folder.stat().st_dev == (facts.HOME / name).stat().st_dev
+        return mirrored.is_source_of(path)
+    return path.stat().st_dev == (facts.HOME / name).stat().st_dev
 
 
 def list_lacks(needs: Order | Survey) -> Iterator[str]:

@@ -1,24 +1,31 @@
 """Judges a project as `docker compose config` has resolved it: what follows the service, and what cannot.
 
-Theory of operation. The files say what a start on another node will do. The containers say what runs now. If the two
-differ in a mount, a variable or a port, a failover would start something else, so that is a problem. Only the
-containers know the volumes that their images ask for. This module has no I/O, and its sentences have no values of
-variables.
+Theory of operation. The files say what a start on another node will do. The containers say what runs now. Compose
+compares the two (`agreement`). Only the containers know the volumes that their images ask for. This module has no I/O,
+and its sentences have no values of variables.
 """
 
 import ipaddress
 import os
-from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
+import re
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from enum import Enum, auto
 from typing import Any, Final
 
 from agents.runner.containers.container_names import COMPOSE
+from agents.runner.containers.duties import LASTING, Duty
 from agents.services.compose.facts import Survey
 from agents.storage.drbd.facts import mistakes
 from agents.storage.mirror.scope import is_within
 
 Json = Mapping[str, Any]
+BUILT_IN_NETWORKS: Final = ("bridge", "host", "none")
+SHARED_SPACES: Final = frozendict({"network_mode": "NetworkMode", "ipc": "IpcMode", "pid": "PidMode"})
+"""The keys with which a service joins another one's container, each with its name in the engine."""
+MAX_NAMED: Final = 8
+"""A sentence names so many variables."""
+_ANONYMOUS: Final = re.compile("[0-9a-f]{64}")
 _OF_EACH_NODE: Final = ("/etc/localtime", "/etc/timezone")
 _SOCKETS: Final = ("docker.sock", "podman.sock", "containerd.sock")
 _FOLDER_OF_SOCKETS: Final = "/run"
@@ -33,13 +40,34 @@ class Kind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Site:
-    """`root`: Docker's folder. `look` returns the real path of a path, and its kind. `drivers`: those of networks."""
+    """`root`: Docker's folder. `look` returns the real path of a path, and its kind.
+
+    `networks` and `volumes`: the engine's descriptions, by name. `follows` is true for a path that follows already.
+    """
 
     folder: str
     root: str
     ip: str
     look: Callable[[str], tuple[str, Kind]]
-    drivers: Mapping[str, str] = frozendict()
+    networks: Mapping[str, Json] = frozendict()
+    volumes: Mapping[str, Json] = frozendict()
+    follows: Callable[[str], bool] = lambda _: False
+
+    def can_follow(self, path: str) -> bool:
+        real, kind = self.look(path)
+        return kind is Kind.FOLDER and not (any(mistakes([real])) or is_within(self.root, real))
+
+
+@dataclass(frozen=True, slots=True)
+class Judgement:
+    """What Compose says. `differing`: the services whose containers the files would not create.
+
+    `unset`: the variables that the files use, and that a start would lack. `variables`: those that it would have.
+    """
+
+    differing: Collection[str] = ()
+    unset: Sequence[str] = ()
+    variables: Collection[str] = ()
 
 
 def read_label(container: Json, name: str) -> str:
@@ -48,6 +76,20 @@ def read_label(container: Json, name: str) -> str:
 
 def is_one_off(container: Json) -> bool:
     return read_label(container, "oneoff").lower() == "true"
+
+
+def read_slot(container: Json) -> tuple[str, str]:
+    return read_label(container, "service"), read_label(container, "container-number")
+
+
+def is_anonymous(mount: Json) -> bool:
+    return bool(_ANONYMOUS.fullmatch(mount.get("Name") or ""))
+
+
+def can_be_made(network: Json) -> bool:
+    """Return whether a node can create a network by itself, from the engine's description."""
+    is_own = network.get("Scope", "local") == "local" and not (network.get("ConfigFrom") or {}).get("Network")
+    return is_own and network.get("Name") not in BUILT_IN_NETWORKS
 
 
 def locate_volume(root: str, name: str) -> str:
@@ -106,15 +148,74 @@ def read_policy(service: Json) -> tuple[str, int]:
     return kind, int(count or 0) if kind == "on-failure" else 0
 
 
+def read_duties(config: Json, services: Sequence[str]) -> dict[str, Duty]:
+    """Return what the monitor has to do for each service.
+
+    Docker would leave a service without a policy down. If the clients need it, the cluster starts it again.
+    """
+    known = config["services"]
+    serving = [name for name in services if known[name].get("ports")]
+    needed = with_dependencies(config, serving, services)
+    conditions = (pair for name in needed for pair in (known[name].get("depends_on") or {}).items())
+    lasting = {*serving, *(name for name, each in conditions if each.get("condition") == "service_healthy")}
+
+    def read(name: str) -> Duty:
+        policy, attempts = read_policy(known[name])
+        if policy == "no" and name in needed:
+            policy = "always" if name in lasting else "on-failure"
+        return Duty(policy, attempts, name in needed)
+
+    return {name: read(name) for name in services}
+
+
+def with_dependencies(config: Json, named: Iterable[str], among: Collection[str]) -> list[str]:
+    """Return these services, and those of `among` without which Compose would not start them."""
+    found = list(named)
+    for name in found:
+        needs = (config["services"][name].get("depends_on") or {}).items()
+        found += [other for other, how in needs if how.get("required", True) and other in among and other not in found]
+    return sorted(found)
+
+
+def list_joined(service: Json) -> list[str]:
+    """Return the services whose containers have to exist before one of this service can be created."""
+    spaces = (service.get(key, "").partition(":") for key in SHARED_SPACES)
+    donors = (each.partition(":")[0] for each in service.get("volumes_from") or ())
+    return [*(name for kind, _, name in spaces if kind == "service"), *(each for each in donors if each != "container")]
+
+
+def list_profiles(config: Json, services: Iterable[str]) -> list[str]:
+    return sorted({each for name in services for each in config["services"][name].get("profiles") or ()})
+
+
+def list_networks(config: Json, services: Iterable[str]) -> list[str]:
+    keys = {key for name in services for key in config["services"][name].get("networks") or ()}
+    return sorted(config["networks"][each]["name"] for each in keys)
+
+
+def list_helpers(config: Json, services: Iterable[str]) -> list[str]:
+    """Return the names of the images that hooks run, and that services mount."""
+    found = set()
+    for service in (config["services"][name] for name in services):
+        found |= {each["source"] for each in service.get("volumes") or () if each["type"] == "image"}
+        found |= {each.get("image") for each in service.get("pre_start") or ()} - {None, service.get("image")}
+    return sorted(found)
+
+
 def _starts_at_boot(service: Json) -> bool:
-    return read_policy(service)[0] in ("always", "unless-stopped")
+    return read_policy(service)[0] in LASTING
 
 
 def survey(
-    config: Json, services: Sequence[str], containers: Sequence[Json], files: Sequence[str], site: Site
+    config: Json,
+    services: Sequence[str],
+    containers: Sequence[Json],
+    files: Sequence[str],
+    site: Site,
+    judgement: Judgement | None = None,
 ) -> Survey:
     """`files`: those from which Compose reads the project."""
-    found = _Findings(config, site)
+    found = _Findings(config, site, judgement or Judgement())
     found.add_path("the project", site.folder, is_written=True)
     for path in files:
         found.add_path("the project", path, is_written=False)
@@ -125,6 +226,7 @@ def survey(
             found.add_container(name, each)
         elif each["State"]["Running"]:
             found.problems.append(f"{name} runs, but is not in the files; see:  docker compose up -d --remove-orphans")
+    found.add_unused_volumes()
     return found.conclude()
 
 
@@ -142,8 +244,8 @@ def _unescape(text: object) -> str:
 
 
 class _Findings:
-    def __init__(self, config: Json, site: Site) -> None:
-        self._config, self._site = config, site
+    def __init__(self, config: Json, site: Site, judgement: Judgement) -> None:
+        self._config, self._site, self._judgement = config, site, judgement
         self._folders: set[str] = set()
         self._staying: list[tuple[str, str, str]] = []
         """The paths that do not move by themselves, each with its real path and a sentence."""
@@ -156,7 +258,7 @@ class _Findings:
         tops = [each for each in self._folders if not any(is_within(each, other) for other in self._folders - {each})]
 
         def follows(path: str) -> bool:
-            return any(is_within(path, each) for each in tops)
+            return any(is_within(path, each) for each in tops) or self._site.follows(path)
 
         limits = [text for _, real, text in self._staying if text and not follows(real)]
         paths = [each for path, real, _ in self._staying for each in (path, real) if not follows(each)]
@@ -176,7 +278,7 @@ class _Findings:
             text = f"{user} reads {path}, which is not copied. Keep it equal on the nodes"
         elif kind is Kind.FILE:
             text = f"{user} may write {path}, which is no folder and does not follow"
-        elif any(mistakes([real])) or is_within(self._site.root, real):
+        elif not self._site.can_follow(real):
             text = f"{user} may write {path}, which belongs to the node and does not follow"
         else:
             self._folders.add(real)
@@ -189,8 +291,11 @@ class _Findings:
                 self.add_path(name, source, is_written=not mount.get("read_only"))
             elif _is_named(mount):
                 self._add_volume(name, self._config["volumes"][mount["source"]])
-        for path in self._list_files(service):
-            self.add_path(name, path, is_written=False)
+            elif mount["type"] not in ("volume", "tmpfs", "image"):
+                self.problems.append(f"{name} has a mount of the type {mount['type']}; expected a volume or a folder")
+        self._add_secrets(name, service)
+        for image in (each for each in list_helpers(self._config, [name]) if "@" in each):
+            self.problems.append(f"{name} needs the image {image}, but a copy has no digest; name it by a tag")
         self._limits += _name_devices(name, service)
         for key in service.get("networks") or ():
             self._add_network(name, self._config["networks"][key])
@@ -198,45 +303,38 @@ class _Findings:
             self._add_port(name, port)
 
     def add_container(self, name: str, container: Json) -> None:
-        service = self._config["services"][name]
-        wanted = {os.path.normpath(each["target"]): each for each in service.get("volumes") or ()}
-        differing = []
-        for mount in container.get("Mounts") or ():
-            place, given = mount["Destination"], wanted.get(mount["Destination"], {})
-            if given.get("source"):
-                is_bind = given["type"] == "bind"
-                source = given["source"] if is_bind else self._config["volumes"][given["source"]]["name"]
-                if os.path.normpath(_unescape(source)) != os.path.normpath(mount.get("Name") or mount["Source"]):
-                    differing.append(f"the mount {place}")
-            elif mount["Type"] == "bind" and not self._may_inherit(service):
-                differing.append(f"the mount {place}")
-            elif mount["Type"] == "volume" and not service.get("volumes_from"):
-                self._limits.append(
-                    f"{name} has an anonymous volume at {place}, which is empty after each move. "
-                    "If it has data, give it a name first"
-                )
-        differing += _compare_settings(service, container)
-        if differing:
-            self.problems.append(
-                f"{name} differs from its files in {', '.join(differing)}; put the variables of your shell into .env, "
-                "and apply the files:  docker compose up -d"
-            )
+        for mount in filter(is_anonymous, container.get("Mounts") or ()):
+            self._add_volume(name, {"name": mount["Name"], "external": True})
+        passed = _list_passed(self._config["services"][name], container)
+        if name in self._judgement.differing or passed:
+            unset = ", ".join([*passed, *self._judgement.unset][:MAX_NAMED])
+            advice = f"If your shell has set {unset}, put that into .env. " if unset else ""
+            self.problems.append(f"{name} differs from its files. {advice}To apply the files:  docker compose up -d")
 
-    def _may_inherit(self, service: Json) -> bool:
-        """Return whether a service gets mounts that its `volumes` do not list."""
-        return bool(service.get("volumes_from") or any(self._list_files(service)))
+    def add_unused_volumes(self) -> None:
+        """Add the project's volumes that no started service mounts. A job or a removed service has written them."""
+        for name, each in self._site.volumes.items():
+            is_own = (each.get("Labels") or {}).get(f"{COMPOSE}.project") == self._config.get("name", "")
+            if is_own and each["Driver"] == "local" and not each.get("Options"):
+                self._folders.add(locate_volume(self._site.root, name))
 
-    def _list_files(self, service: Json) -> Iterator[str]:
+    def _add_secrets(self, user: str, service: Json) -> None:
         for kind in ("secrets", "configs"):
-            named = (self._config[kind][each["source"]] for each in service.get(kind) or ())
-            yield from (each["file"] for each in named if each.get("file"))
+            for each in (self._config[kind][one["source"]] for one in service.get(kind) or ()):
+                if each.get("file"):
+                    self.add_path(user, each["file"], is_written=False)
+                elif (variable := each.get("environment")) and variable not in self._judgement.variables:
+                    self.problems.append(f"{user} gets {variable} from your shell; put that variable into .env")
 
     def _add_volume(self, user: str, volume: Json) -> None:
-        name, options = volume["name"], volume.get("driver_opts") or {}
+        """`external` says only who deletes a volume. The engine knows how such a one was made."""
+        name = volume["name"]
         if volume.get("external"):
-            self._volumes.add(name)
-            self._limits.append(f"{user} has the external volume {name}. Each node has its own, and no data are copied")
-        elif _is_plain(volume):
+            made = self._site.volumes.get(name, {})
+            volume = {"driver": made.get("Driver", "local"), "driver_opts": made.get("Options")}
+            self._volumes |= {name} if volume["driver"] != "local" else set()
+        options = volume.get("driver_opts") or {}
+        if _is_plain(volume):
             self._folders.add(locate_volume(self._site.root, name))
         elif {"bind", "rbind"} & set(options.get("o", "").split(",")):
             self.add_path(user, os.path.normpath(options.get("device", "/")), is_written=True)
@@ -255,35 +353,20 @@ class _Findings:
             self._limits.append(f"{user} lets Docker choose the port for {port['target']}, so it changes with a move")
 
     def _add_network(self, user: str, network: Json) -> None:
-        name = network["name"]
-        if (driver := network.get("driver") or self._site.drivers.get(name)) in ("macvlan", "ipvlan"):
+        made = self._site.networks.get(name := network["name"], {})
+        if (driver := network.get("driver") or made.get("Driver")) in ("macvlan", "ipvlan"):
             self._limits.append(
                 f"{user} is in the {driver} network {name}. Each node needs its interface, and the cluster "
                 "neither announces nor checks the container's address"
             )
-        if network.get("external"):
+        if network.get("external") and not can_be_made(made):
             self._networks.add(name)
-            self._limits.append(f"{user} is in the external network {name}, whose other containers do not follow")
 
 
-def _compare_settings(service: Json, container: Json) -> Iterator[str]:
-    """Yield the variables and ports in which a container differs from its files."""
-    present = dict(each.partition("=")[::2] for each in container["Config"].get("Env") or ())
-    for key, value in (service.get("environment") or {}).items():
-        if value is not None and present.get(key) not in (value, _unescape(value)):
-            yield f"the variable {key}"
-    publishes = service.get("network_mode", "default") in ("bridge", "default")
-    if publishes and _list_published(service) - _list_bound(container):
-        yield "its ports"
-
-
-def _list_published(service: Json) -> set[str]:
-    return {str(each["published"]) for each in service.get("ports") or () if each.get("published")}
-
-
-def _list_bound(container: Json) -> set[str]:
-    bindings = (container.get("HostConfig") or {}).get("PortBindings") or {}
-    return {each.get("HostPort", "") for listed in bindings.values() for each in listed or ()}
+def _list_passed(service: Json, container: Json) -> list[str]:
+    """Return the variables that the files take from the shell, and that a container has got from there."""
+    present = {each.partition("=")[0] for each in container["Config"].get("Env") or () if "=" in each}
+    return [key for key, value in (service.get("environment") or {}).items() if value is None and key in present]
 
 
 def _name_devices(name: str, service: Json) -> Iterator[str]:

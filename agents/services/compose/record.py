@@ -8,6 +8,9 @@ Only a new container changes the record. A node may still have containers from i
 record lists those as seen. If another node has had the project last, a container also has to be younger than this
 node's boot and than its last look without the data. That leaves out a second copy, and what a power cut has left.
 
+The record also has what else a spare cannot read from the files: the networks and volumes as they were made, and the
+anonymous volumes of each container. The keeper brings those up to date while the project runs.
+
 Only the node with the data has the file. A change holds its folder open, so it cannot land beside an unmounted volume.
 The copy that a mirror gives to the spare counts as absent.
 """
@@ -20,14 +23,14 @@ from collections.abc import Callable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from pathlib import Path
-from typing import Final
+from typing import Any, Final
 
 from agents.common.formats.step_values import known
 from agents.common.linux import durable, presence
 from agents.runner.containers.engine import Container
 from agents.services.compose import docker, facts, mirrored
 from agents.services.compose.docker import Invocation
-from agents.services.compose.project import Json, is_one_off, read_label
+from agents.services.compose.project import Json, is_one_off, read_label, read_slot
 
 FILE: Final = "record.json"
 
@@ -48,11 +51,41 @@ class Record:
     """The services that the last `crm protect` has taken over."""
     accepted: Sequence[str] = ()
     """The sentences about what cannot follow, as the last `crm protect` has shown them."""
+    duties: Mapping[str, Sequence[Any]] = frozendict()
+    """The `Duty` of each service."""
+    helpers: Mapping[str, str] = frozendict()
+    """The id of each image that a hook runs or a service mounts, by its name."""
+    networks: Mapping[str, Json] = frozendict()
+    volumes: Mapping[str, Json] = frozendict()
+    """Both have the request that creates each one, by its name."""
+    anonymous: Mapping[str, Sequence[str]] = frozendict()
+    """The service, the number of the container and the path of each anonymous volume."""
+    filled: Sequence[str] = ()
+    """Those of them that follow, or have data. No other node starts the project without them."""
+    takes_all_volumes: bool = False
+    """False if 0.6.0 has made the set-up. Its user has agreed that external and anonymous volumes stay on a node."""
 
     @property
     def wanted(self) -> dict[str, str]:
         """A name for each id of an image."""
-        return {image: name for name, image in self.images.values()}
+        return {image: name for name, image in (*self.helpers.items(), *self.images.values())}
+
+    def with_anonymous(self, containers: Sequence[Json], is_filled: Callable[[Json, str], bool]) -> Record:
+        """Return the record with the anonymous volumes of these containers. A removed container keeps its entries."""
+        own = [each for each in containers if not is_one_off(each) and read_label(each, "service") in self.images]
+        slots = set(map(read_slot, own))
+        found = {
+            name: each
+            for name, each in self.anonymous.items()
+            if each[0] in self.images and tuple(each[:2]) not in slots
+        }
+        filled = set(self.filled)
+        # With `volumes_from`, a container also has those of another one.
+        for each in sorted(own, key=lambda each: bool((each.get("HostConfig") or {}).get("VolumesFrom"))):
+            for name, path in docker.list_anonymous(each).items():
+                found.setdefault(name, [*read_slot(each), path])
+                filled |= {name} if name in filled or is_filled(each, name) else set()
+        return replace(self, anonymous=found, filled=sorted(filled & found.keys()))
 
     def with_containers(
         self, node: str, containers: Sequence[Json], absent_s: float, is_newer: Callable[[str, str], bool]
@@ -69,7 +102,7 @@ class Record:
             if not is_one_off(each) or (service in images and is_newer(each["Image"], images[service][1])):
                 images[service] = [name, each["Image"]]
             if not is_one_off(each) and (called := Invocation.of(each)).folder == invocation.folder:
-                invocation, last = called, node
+                invocation, last = replace(called, home=invocation.home), node
         seen = {**self.seen, node: sorted(each["Id"] for each in containers)}
         return replace(self, invocation=invocation, node=last, images=images, seen=seen)
 

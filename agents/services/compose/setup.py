@@ -1,4 +1,4 @@
-"""Inspects a node for `crm protect --compose`, and installs and removes a project's two units."""
+"""Inspects a node for `crm protect --compose`, and installs and removes a project's unit and its keeper."""
 
 import grp
 import json
@@ -15,16 +15,19 @@ from typing import Final
 
 from agents.common.linux import durable, presence
 from agents.common.process.waiting import poll
-from agents.runner.containers import boot_guard
-from agents.runner.containers.container_names import COMPOSE, DOCKER
+from agents.runner.containers import boot_guard, duties
+from agents.runner.containers.container_names import DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
 from agents.services.compose import (
+    agreement,
     checks,
     docker,
     facts,
     images,
+    leftovers,
     mirrored,
+    neighbours,
     outlook,
     places,
     project,
@@ -32,11 +35,12 @@ from agents.services.compose import (
     starting,
 )
 from agents.services.compose.docker import Invocation
-from agents.services.compose.facts import Host, Order
+from agents.services.compose.facts import Host, Neighbour, Order
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
 from agents.services.units.writes import layers
+from agents.storage.mirror.scope import is_within
 
 UNITS: Final = Path("/etc/systemd/system")
 FIRST_ANSWER_S: Final = 90
@@ -63,13 +67,13 @@ WantedBy=multi-user.target
 """
 _KEEPER: Final = """\
 [Unit]
-Description=Images of the Compose project {name}
+Description=Images of the Compose projects of {keeper}
 Wants=docker.service
 After=docker.service
 StartLimitIntervalSec=0
 
 [Service]
-ExecStart="{python}" -P -m agents.services.compose.keeper {name}
+ExecStart="{python}" -P -m agents.services.compose.keeper {keeper}
 Restart=always
 RestartSec=1
 
@@ -92,8 +96,11 @@ def _inspect(order: Order) -> Host:
     if any("userns" in each for each in info.get("SecurityOptions") or ()):
         return Host("its Docker has userns-remap, with which this command is not tested")
     engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
-    name = order.name or _find_name(order.folder)
-    host = Host("", engine, name, free_ports=list(filter(_is_free, facts.PORTS)), lacks=list(outlook.list_lacks(order)))
+    projects = _list_projects(engine["folder"])
+    name = order.name or _find_name(order.folder, projects)
+    free_ports, lacks = list(filter(_is_free, facts.PORTS)), list(outlook.list_lacks(order))
+    host = Host("", engine, name, projects=projects, free_ports=free_ports, lacks=lacks)
+    host = replace(host, folder=order.folder and os.path.realpath(order.folder))
     users, groups = {each.pw_name: each.pw_uid for each in pwd.getpwall()}, grp.getgrall()
     host = replace(host, users=users, groups={each.gr_name: each.gr_gid for each in groups})
     if not name:
@@ -108,14 +115,17 @@ def _inspect(order: Order) -> Host:
 
 
 def _add_containers(host: Host, containers: Sequence[Json], found: Record | None) -> Host:
-    name = host.name
+    # A keeper keeps its name when its first project leaves.
+    kept = (each for each in Settings.load_all() if host.name in (each.name, each.keeper))
+    settings = min(kept, key=lambda each: each.name != host.name, default=None)
     own = [Container.of(DOCKER, each) for each in containers if not project.is_one_off(each)]
     return replace(
         host,
         running=any(each.running for each in own),
         has_record=found is not None,
-        port=Settings.load(name).port if presence.exists(Settings.locate(name)) else 0,
-        containers=docker.read_states(name),
+        port=settings.port if settings else 0,
+        keeper=settings.keeper_name if settings else "",
+        containers=docker.read_states(containers),
         restarting=[each.name for each in own if each.starts_at_boot],
         listens=sorted({place for each in own for place in each.ports}),
         stop_s=facts.LEAST_STOP_S + sum(each["Config"].get("StopTimeout") or GRACE_S for each in containers),
@@ -123,29 +133,28 @@ def _add_containers(host: Host, containers: Sequence[Json], found: Record | None
 
 
 def _add_survey(host: Host, order: Order, containers: Sequence[Json], found: Record | None) -> Host:
-    called = found.invocation if found else _find_invocation(containers)
-    config = called.resolve()
-    if found and not host.running:
-        services = project.choose_started(config, found.images, found.chosen)
-    else:
-        services = project.choose_services(config, containers)
-    drivers = {each["Name"]: each["Driver"] for each in docker.call("GET", "/networks")}
-    site = project.Site(called.folder, host.engine["folder"], order.ip, places.look_at, drivers)
-    files = [*called.files, *called.env_files, *_list_env_files(called, services)]
-    survey = project.survey(config, services, containers, files, site)
+    called = agreement.find_home(found.invocation if found else _find_invocation(containers), containers)
+    site = outlook.read_site(called, order.ip, lambda path: any(is_within(path, each) for each in order.followed))
+    try:
+        config = called.resolve(
+            {*(project.read_label(each, "service") for each in containers), *(found.images if found else ())}
+        )
+        if found and not host.running:
+            services = project.choose_started(config, found.images, found.chosen)
+        else:
+            services = project.choose_services(config, containers)
+        survey = outlook.judge(called, config, services, containers, site).survey
+    except StepError as error:
+        return replace(host, survey=facts.Survey(problems=[outlook.explain(called, error)]))
     survey = replace(survey, problems=[*survey.problems, *_list_lost_images(services, containers)])
     if os.path.realpath(called.folder) != os.path.realpath(order.folder):
         survey = replace(survey, problems=[f"its project {host.name} is in {called.folder}, and not in {order.folder}"])
-    private = _list_private(containers, [project.locate_volume(site.root, each) for each in survey.volumes])
-    return replace(host, survey=survey, files=called.files, private=sorted(set(private)))
+    return replace(host, survey=survey, files=called.files, private=sorted(set(_list_private(containers))))
 
 
-def _list_private(containers: Sequence[Json], external: Sequence[str]) -> Iterator[str]:
-    """`external`: the folders of the volumes that do not belong to the project."""
+def _list_private(containers: Sequence[Json]) -> Iterator[str]:
     for each in (Container.of(DOCKER, one) for one in containers if not project.is_one_off(one)):
-        yield from layers.places_of(each)
-        local = (path for path in each.written if path in external and places.look_at(path)[1] is project.Kind.FOLDER)
-        yield from (path for path in local if presence.glob(Path(path), "*"))
+        yield from layers.places_of(replace(each, private=tuple(one for one in each.private if one[1] == "/")))
 
 
 def _list_lost_images(services: Sequence[str], containers: Sequence[Json]) -> Iterator[str]:
@@ -155,18 +164,18 @@ def _list_lost_images(services: Sequence[str], containers: Sequence[Json]) -> It
             yield f"Docker no longer has the image of {name}; let it use the present one:  docker compose up -d"
 
 
-def _find_name(folder: str) -> str:
+def _list_projects(root: str) -> list[Neighbour]:
+    site = project.Site("", root, "", places.look_at)
+    found = neighbours.find(docker.call("GET", "/containers/json", all="1"), site.can_follow)
+    resting = (each for each in Settings.load_all() if all(each.name != other.name for other in found))
+    found += [Neighbour(each.name, each.folder) for each in resting if record.read(each.name)]
+    return [replace(each, folder=os.path.realpath(each.folder)) for each in found]
+
+
+def _find_name(folder: str, projects: Sequence[Neighbour]) -> str:
     """Return the project that Compose has started from a folder, or that the cluster has for it."""
     real = os.path.realpath(folder)
-    names = {
-        each["Labels"][f"{COMPOSE}.project"]
-        for each in docker.list_containers()
-        if os.path.realpath(each["Labels"].get(f"{COMPOSE}.project.working_dir", "/")) == real
-        and each["State"] == "running"
-    }
-    names |= {
-        each.stem for each in facts.HOME.glob("*.json") if os.path.realpath(Settings.load(each.stem).folder) == real
-    }
+    names = {each.name for each in (*projects, *Settings.load_all()) if os.path.realpath(each.folder) == real}
     if len(names) > 1:
         raise StepError(f"{folder} has the projects {' and '.join(sorted(names))}; expected one in each folder")
     return Order(names.pop()).name if names else ""
@@ -177,14 +186,6 @@ def _find_invocation(containers: Sequence[Json]) -> Invocation:
     if (newest := max(own, key=lambda each: Container.of(DOCKER, each).created_s, default=None)) is None:
         raise StepError("the project does not run any more")
     return Invocation.of(newest)
-
-
-def _list_env_files(called: Invocation, services: Sequence[str]) -> list[str]:
-    with suppress(StepError):  # An older Compose does not tell them.
-        config = called.resolve("--no-env-resolution")
-        named = (each for name in services for each in config["services"][name].get("env_file") or ())
-        return list(filter(os.path.exists, (each if isinstance(each, str) else each["path"] for each in named)))
-    return []
 
 
 def _is_free(port: int) -> bool:
@@ -200,7 +201,8 @@ def install(order: Order, resolved: str) -> None:
     peers = [str(each["id"]) for each in cluster["nodes"] if each["name"] in order.nodes and each["name"] != node]
     if presence.exists(file := UNITS / facts.name_unit(name)) and not presence.exists(Settings.locate(name)):
         raise StepError(f"{file} exists; expected no unit with that name")
-    Settings(name, order.folder, own_id, peers, order.port, resolved).save()
+    keeper = order.keeper or (Settings.load(name).keeper_name if presence.exists(Settings.locate(name)) else name)
+    Settings(name, order.folder, own_id, peers, order.port, resolved, keeper).save()
     if node == order.home:
         _write_record(name, own_id)
     if order.is_mirrored:
@@ -210,11 +212,11 @@ def install(order: Order, resolved: str) -> None:
     if node != order.home and not (order.is_mirrored or os.path.ismount(facts.HOME / name)):
         # A set-up that was given up may have begun here.
         (facts.HOME / name / record.FILE).unlink(missing_ok=True)
-    values = {"name": name, "python": sys.executable, "docker": shutil.which("docker")}
+    values = {"name": name, "keeper": keeper, "python": sys.executable, "docker": shutil.which("docker")}
     durable.write(file, _HEAD + _UNIT.format(**values, start_s=facts.START_S, stop_s=order.stop_s))
-    durable.write(UNITS / facts.name_keeper(name), _HEAD + _KEEPER.format(**values))
-    run("systemctl", "enable", facts.name_keeper(name))
-    run("systemctl", "restart", facts.name_keeper(name))
+    durable.write(UNITS / facts.name_keeper(keeper), _HEAD + _KEEPER.format(**values))
+    run("systemctl", "enable", facts.name_keeper(keeper))
+    run("systemctl", "restart", facts.name_keeper(keeper))
     run("sync", "--file-system", UNITS)
 
 
@@ -222,18 +224,27 @@ def _write_record(name: str, node: str) -> None:
     containers = docker.describe(docker.list_containers(name))
     if not any(each["State"]["Running"] for each in containers) and record.read(name):
         return
-    first = Record(_find_invocation(containers), node)
-    services = project.choose_services(first.invocation.resolve(), containers)
+    first = Record(agreement.find_home(_find_invocation(containers), containers), node)
+    config = first.invocation.resolve([project.read_label(each, "service") for each in containers])
+    services = project.choose_services(config, containers)
 
     def edit(old: Record) -> Record:
         new = old.with_containers(node, containers, 0, docker.is_newer)
         noted = {**first.with_containers(node, containers, 0, docker.is_newer).images, **new.images}
-        new = replace(new, images={each: noted[each] for each in services}, chosen=services)
-        return replace(new, accepted=outlook.survey_now(new).limits)
+        new = replace(new, images={each: noted[each] for each in services}, chosen=services, takes_all_volumes=True)
+        new = outlook.note_anonymous(
+            replace(new, invocation=replace(new.invocation, home=first.invocation.home)), containers
+        )
+        # A plain folder is on the disk of the record, too. So nothing counts as following yet.
+        look = outlook.judge(
+            new.invocation, config, services, containers, outlook.read_site(new.invocation, "", lambda _: False)
+        )
+        return replace(look.added_to(new, has_new_containers=True), accepted=look.survey.limits)
 
     (facts.HOME / name).mkdir(0o700, exist_ok=True)
     durable.flush(facts.HOME)
-    record.change(name, edit, first)
+    if noted := record.change(name, edit, first):
+        duties.write(facts.name_unit(name), noted.duties)
 
 
 def fetch(order: Order) -> None:
@@ -262,18 +273,41 @@ def adopt(order: Order) -> None:
         mark.unlink(missing_ok=True)
 
 
+def pause(order: Order) -> None:
+    """Stop a project that is leaving its service, also over a boot."""
+    run("systemctl", "disable", "--now", facts.name_unit(order.name))
+    docker.run_compose("--project-name", order.name, "stop", limit_s=order.stop_s)
+
+
+def resume(order: Order) -> None:
+    if presence.exists(Settings.locate(order.name)):
+        run("systemctl", "enable", "--now", facts.name_unit(order.name))
+
+
 def remove(order: Order) -> None:
-    """Leave a plain project, unless `home` names another node. Then leave no container that could start."""
+    """Leave a plain project, unless `home` names another node. Then leave no container that starts by itself."""
     name, folder = order.name, facts.HOME / order.name
     if not presence.exists(Settings.locate(name)):  # It goes last.
         return
     if os.path.ismount(folder):
         raise StepError(f"{name} is still on its volume")
-    _remove_unit(facts.name_keeper(name))
-    boot_guard.release(facts.name_keeper(name))
-    settings = Settings.load(name)
+    keeper = facts.name_keeper((settings := Settings.load(name)).keeper_name)
+    if len(Settings.load_all(settings.keeper_name)) == 1:
+        _remove_unit(keeper)
+        boot_guard.release(keeper)
+        _remove_project(order, settings)
+        return
+    run("systemctl", "stop", keeper)
+    try:
+        _remove_project(order, settings)
+    finally:
+        run("systemctl", "start", keeper)
+
+
+def _remove_project(order: Order, settings: Settings) -> None:
+    name, folder = order.name, facts.HOME / order.name
     if order.home not in ("", *settings.read_names(settings.node)):
-        docker.remove_ended(name)
+        leftovers.remove_empty(name, set())
     elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
         _restore_policies(found)
     _remove_unit(facts.name_unit(name))
@@ -300,7 +334,7 @@ def _remove_unit(unit: str) -> None:
 
 def _restore_policies(found: Record) -> None:
     containers = docker.describe(docker.list_containers(found.invocation.name))
-    services = found.invocation.resolve()["services"] if containers else {}
+    services = found.invocation.resolve(found.images)["services"] if containers else {}
     for each in containers:
         kind, count = project.read_policy(services.get(project.read_label(each, "service"), {}))
         if kind != "no" and not project.is_one_off(each):

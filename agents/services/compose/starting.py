@@ -7,15 +7,16 @@ has stayed on another node.
 Compose finds images by their names. So each name is given to the recorded image, and a later `up` by hand finds the
 same one. If the name was on a newer image, as after a pull, that image gets it back afterwards. Where a name cannot be
 given, a further file names the image by its id.
+
+Compose may replace no container but a stand-in (`volumes`), because that would delete its layer. `leftovers` takes the
+outdated ones away first. A service that no published port depends on may fail to start. The monitor then reports it.
 """
 
 import json
-import os
-import stat
 import sys
 import time
-from collections.abc import Iterator, Mapping, Sequence
-from contextlib import ExitStack
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from contextlib import ExitStack, suppress
 from dataclasses import replace
 from pathlib import Path
 from typing import Final
@@ -24,17 +25,33 @@ from agents.common.foreign_text import command_line
 from agents.common.linux import durable, presence
 from agents.common.process.waiting import poll
 from agents.common.secrecy import covered
-from agents.runner.containers.container_names import COMPOSE
+from agents.runner.containers import duties
 from agents.runner.host import StepError
-from agents.services.compose import docker, facts, images, logs, mirrored, outlook, places, project, record
+from agents.services.compose import (
+    agreement,
+    docker,
+    facts,
+    images,
+    leftovers,
+    logs,
+    mirrored,
+    networks,
+    outlook,
+    project,
+    record,
+    volumes,
+)
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
+from agents.services.compose.volumes import Anonymous
 
 MARGIN_S: Final = 20
 """A start gives up so long before systemd would, so that it can say why."""
 LOOK_S: Final = 1
 KEPT_LINES: Final = 60
+SIDE_S: Final = 120
+"""A start waits so long for the first health checks of the services that cannot fail it."""
 
 
 def locate_adoption(name: str) -> Path:
@@ -50,27 +67,41 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
         raise StepError(f"{node} is not the source of the mirror, so its data of {name} may be old")
     if (found := record.note_containers(name, settings.node)) is None:
         raise StepError(f"{facts.HOME / name} has no record of the images, so the data of {name} are not here")
-    config = found.invocation.resolve()
+    config = found.invocation.resolve(found.images)
     if not (services := project.choose_started(config, found.images, found.chosen)):
         raise StepError(f"the files of {name} have none of the services that have run")
-    root, volumes = docker.call("GET", "/info")["DockerRootDir"], project.list_own_volumes(config, services)
+    root, last, has_moved = docker.read_root(), settings.describe(found.node), found.node != settings.node
     found = replace(found, images={each: found.images[each] for each in services})
-    last = settings.describe(found.node)
     _need_images(found, last, exchange)
-    if found.node != settings.node:
-        _need_folders(found, last, config, root)
-        docker.remove_ended(name)  # Their layers and anonymous volumes are from this node's last turn.
-    _register_volumes(name, root, volumes)
+    if has_moved:
+        _need_folders(found, last, config)
+    networks.create(found.networks)
+    volumes.register(found, config, root)
+    anonymous = _choose_anonymous(found, root, has_moved=has_moved)
+    _clear_the_way(found, config, anonymous, has_moved=has_moved)
     record.change(name, lambda old: replace(old, node=settings.node, images={**found.images, **_updated(old, found)}))
+    duties.write(facts.name_unit(name), asked := project.read_duties(config, services))
+    needed = [each for each in services if asked[each].is_needed]
     with ExitStack() as names:
+        for helper, image in found.helpers.items():
+            docker.tag(image, helper)
         by_id = {each: found.images[each][1] for each in services if not _give_name(names, config, found, each)}
-        _bring_up(found, services, by_id, end_s)
+        compose = _Compose(found, config, by_id, end_s)
+        if first := _create_stand_ins(found, config, anonymous):
+            compose.up(first, "--no-start")
+            volumes.check_inherited(name, anonymous)
+        compose.start_all(services, needed)
+    _await_health(name, services, needed, end_s)
+
+
+def _await_health(name: str, services: Sequence[str], needed: Sequence[str], end_s: float) -> None:
+    side_end_s = time.monotonic() + SIDE_S
     for _ in poll(end_s - time.monotonic(), LOOK_S):
-        if not (waiting := list(_list_unready(name, services))):
+        waiting = list(_list_unready(name, needed))
+        if not waiting and (time.monotonic() >= side_end_s or "starting" not in _list_unready(name, services).values()):
             return
-    raise StepError(
-        f"the health check of {waiting[0]} has not passed; see:  {command_line(('docker', 'logs', waiting[0]))}"
-    )
+    for each in waiting:
+        raise StepError(f"the health check of {each} has not passed; see:  {command_line(('docker', 'logs', each))}")
 
 
 def _updated(now: Record, used: Record) -> dict[str, Sequence[str]]:
@@ -91,36 +122,86 @@ def _need_images(found: Record, last: str, exchange: Exchange) -> None:
         raise StepError(f"the data have last run with the image {named}, which is missing ({why}). {advice}")
 
 
-def _need_folders(found: Record, last: str, config: Json, root: str) -> None:
+def _need_folders(found: Record, last: str, config: Json) -> None:
     """Raise StepError unless all that the services write has come with the record from the node `last`."""
-    site = project.Site(os.path.realpath(found.invocation.folder), root, "", places.look_at)
-    for each in outlook.list_staying(found, project.survey(config, list(found.images), (), (), site).folders, root):
+    site = outlook.read_site(found.invocation, "", lambda _: False)
+    external = {each["name"] for each in (config.get("volumes") or {}).values() if each.get("external")}
+    # The record knows how an external volume was made. This node's Docker may have another one with that name.
+    made = {name: {"Driver": "local", "Options": each["DriverOpts"]} for name, each in found.volumes.items()}
+    site = replace(site, volumes={name: each for name, each in {**site.volumes, **made}.items() if name in external})
+    folders = set(project.survey(config, list(found.images), (), (), site).folders)
+    if not found.takes_all_volumes:
+        folders -= {project.locate_volume(site.root, each) for each in external}
+        found = replace(found, filled=())
+    for each in outlook.list_staying(found, folders, site.root):
         raise StepError(f"{each} has its data only on {last}. {_advise(found, last)}")
 
 
-def _register_volumes(name: str, root: str, volumes: Mapping[str, str]) -> None:
-    """Make the mounted volumes known to Docker.
+def _choose_anonymous(found: Record, root: str, *, has_moved: bool) -> Anonymous:
+    """Return the anonymous volumes whose present data this node has."""
 
-    Docker gives the folder of a new volume to root, even if it has data. The record keeps the true owner meanwhile.
-    """
-    folders = {key: Path(project.locate_volume(root, each)) for key, each in volumes.items()}
-    unknown = {
-        key: each
-        for key, each in folders.items()
-        if presence.exists(each) and not docker.find(f"/volumes/{volumes[key]}")
-    }
-    stats = {str(each): each.stat() for each in unknown.values()}
-    owners = {path: [each.st_uid, each.st_gid, stat.S_IMODE(each.st_mode)] for path, each in stats.items()}
-    noted = record.change(name, lambda old: replace(old, owners={**owners, **old.owners}))
-    for key in unknown:
-        labels = {f"{COMPOSE}.project": name, f"{COMPOSE}.volume": key}
-        docker.call("POST", "/volumes/create", {"Name": volumes[key], "Labels": labels})
-    for path, (user, group, mode) in noted.owners.items() if noted else ():
-        if presence.exists(Path(path)):
-            os.chown(path, user, group)
-            Path(path).chmod(mode)
-            durable.flush(Path(path))
-    record.change(name, lambda old: replace(old, owners={}))
+    def is_here(volume: str) -> bool:
+        folder = Path(project.locate_volume(root, volume))
+        return outlook.follows(found.invocation.name, folder) if has_moved else presence.exists(folder)
+
+    own = {name: each for name, each in found.anonymous.items() if each[0] in found.images}
+    return volumes.sort_by_slot({name: each for name, each in own.items() if is_here(name)})
+
+
+def _clear_the_way(found: Record, config: Json, anonymous: Anonymous, *, has_moved: bool) -> None:
+    """Leave only the containers that can run as they are. Those of an earlier turn stay only for their data."""
+    name = found.invocation.name
+    left = [each for each in _list_own(name) if project.read_label(each, "service") in found.images]
+    differing = {each["Id"] for each in agreement.list_differing(found.invocation, config, left)}
+
+    inherited = {volume for each in anonymous.values() for volume in each}
+
+    def retire(container: Json, *, is_usable: bool) -> None:
+        if container["State"]["Running"]:
+            leftovers.stop(container)
+        if not leftovers.has_data(container, lambda folder: Path(folder).parent.name in inherited, may_look=True):
+            leftovers.remove(container)
+        elif is_usable:
+            return
+        else:
+            leftovers.set_aside(name, container)
+        left.remove(container)
+
+    for each in list(left):
+        has_volumes = anonymous.get(project.read_slot(each), {}).items() <= docker.list_anonymous(each).items()
+        has_image = each["Image"] == found.images[project.read_label(each, "service")][1]
+        if not (is_usable := has_volumes and has_image and each["Id"] not in differing) or has_moved:
+            retire(each, is_usable=is_usable)
+    while lost := [each for each in left if not _has_its_partners(each)]:
+        for each in lost:
+            retire(each, is_usable=False)
+
+
+def _create_stand_ins(found: Record, config: Json, anonymous: Anonymous) -> list[str]:
+    """Return the services that Compose has to create first: those with a stand-in, and those that they join."""
+    present = set(map(project.read_slot, _list_own(found.invocation.name)))
+    for slot in anonymous.keys() - present:
+        volumes.create_stand_in(found, slot, anonymous[slot])
+    first = sorted({service for service, _ in anonymous.keys() - present})
+    missing = found.images.keys() - {service for service, _ in present}
+    for service in first:
+        first += [each for each in project.list_joined(config["services"][service]) if each in missing - {*first}]
+    return first
+
+
+def _list_own(name: str) -> list[Json]:
+    return [each for each in docker.describe(docker.list_containers(name)) if not project.is_one_off(each)]
+
+
+def _has_its_partners(container: Json) -> bool:
+    """Return whether the networks and containers still exist to which a container is tied by their ids."""
+    host = container.get("HostConfig") or {}
+    nets = (each.get("NetworkID") for each in ((container.get("NetworkSettings") or {}).get("Networks") or {}).values())
+    modes = (host.get(key) or "" for key in project.SHARED_SPACES.values())
+    others = [each.removeprefix("container:") for each in modes if each.startswith("container:")]
+    others += [each.partition(":")[0] for each in host.get("VolumesFrom") or ()]
+    paths = (*(f"/networks/{each}" for each in nets if each), *(f"/containers/{each}/json" for each in others))
+    return all(map(docker.find, paths))
 
 
 def _give_name(afterwards: ExitStack, config: Json, found: Record, service: str) -> bool:
@@ -142,25 +223,55 @@ def _give_name(afterwards: ExitStack, config: Json, found: Record, service: str)
     return True
 
 
-def _bring_up(found: Record, services: Sequence[str], by_id: Mapping[str, str], end_s: float) -> None:
-    name = found.invocation.name
-    override = facts.RUN / name / docker.OVERRIDE
-    facts.RUN.mkdir(0o700, exist_ok=True)
-    durable.write(override, json.dumps({"services": {each: {"image": image} for each, image in by_id.items()}}))
-    words = ("up", "--detach", "--pull", "never", "--no-build", "--no-deps", "--", *services)
-    for left_s in poll(end_s - time.monotonic(), LOOK_S):
+class _Compose:
+    """Runs `up` with the recorded images. `by_id`: those that no name leads to."""
+
+    def __init__(self, found: Record, config: Json, by_id: Mapping[str, str], end_s: float) -> None:
+        self._called, self._config, self._end_s = found.invocation, config, end_s
+        self._profiles = project.list_profiles(config, found.images)
+        override = facts.RUN / found.invocation.name / docker.OVERRIDE
+        durable.write(override, json.dumps({"services": {each: {"image": image} for each, image in by_id.items()}}))
+        self._more = [str(override)] * bool(by_id)
+
+    def up(self, services: Sequence[str], *options: str) -> None:
+        words = ("up", *options, "--pull", "never", "--no-build", "--no-deps", "--", *services)
+        left_s = max(self._end_s - time.monotonic(), 1)
+        self._called.run(*words, profiles=self._profiles, more=self._more, limit_s=left_s)
+
+    def start_all(self, services: Sequence[str], needed: Sequence[str]) -> None:
+        """Raise StepError unless the needed services start. If none is needed, any one has to."""
         try:
-            found.invocation.run(*words, more=[str(override)] * bool(by_id), limit_s=max(left_s, 1))
-            return
+            self._start(services, needed or services)
         except StepError as error:
-            failure = error
-        # Compose gives up on an unhealthy dependency, but a database may still be recovering from a crash.
-        if time.monotonic() >= end_s or "unhealthy" not in _list_unready(name, services).values():
-            break
-    raise failure
+            if len(needed) == len(services) or time.monotonic() >= self._end_s:
+                raise
+            sys.stderr.write(f"{covered(str(error))}\n")
+            if needed:
+                self._start(needed, needed)
+            for each in sorted({*services} - {*needed} - _list_running(self._called.name)):
+                with suppress(StepError):  # Compose gives up on all services at the first one that fails.
+                    self._start(project.with_dependencies(self._config, [each], services), ())
+            if not _list_running(self._called.name):
+                raise
+
+    def _start(self, services: Sequence[str], awaited: Collection[str]) -> None:
+        for _ in poll(self._end_s - time.monotonic(), LOOK_S):
+            try:
+                self.up(services, "--detach", "--no-recreate")
+                return
+            except StepError as error:
+                failure = error
+            # Compose gives up on an unhealthy dependency, but a database may still be recovering from a crash.
+            if "unhealthy" not in _list_unready(self._called.name, awaited).values():
+                break
+        raise failure
 
 
-def _list_unready(name: str, services: Sequence[str]) -> dict[str, str]:
+def _list_running(name: str) -> set[str]:
+    return {project.read_label(each, "service") for each in _list_own(name) if each["State"]["Running"]}
+
+
+def _list_unready(name: str, services: Collection[str]) -> dict[str, str]:
     """Return the health of each running container whose check has not passed."""
 
     def pairs() -> Iterator[tuple[str, str]]:
@@ -178,7 +289,8 @@ def main(name: str) -> None:
         adoption.unlink()
         return
     try:
-        start(settings := Settings.load(name), Exchange(settings))
+        (settings := Settings.load(name)).tell_run_dir()
+        start(settings, Exchange(settings))
     except FAILURES as error:
         # A spare removes ended containers, and their logs with them. The journal keeps these lines.
         sys.stderr.writelines(f"{each}\n" for each in logs.read(name, KEPT_LINES))

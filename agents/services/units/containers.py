@@ -11,6 +11,7 @@ from agents.runner.containers import boot_guard, container_names
 from agents.runner.containers.engine import Container, EngineError, Engines
 from agents.runner.host import StepError, run
 from agents.runner.systemd.parts import Properties
+from agents.services.compose.facts import find_project
 from agents.services.units.facts import Unit
 from agents.services.units.writes import layers
 
@@ -30,6 +31,8 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         lack = HostProblem(Unmet.HOST_UNFIT, f"the containers of {unit.name} are unknown: {error}", item="engine")
         return replace(unit, obstacles=(*unit.obstacles, lack))
     obstacles = []
+    if find_project(unit.name):
+        found = list(map(_with_following_volumes, found))
     if not unit.running and (strays := [each.name for each in found if each.running]):
         cause = f"{', '.join(strays)} runs, although {unit.name} is inactive"
         remedy = "stop the container. Or start the unit, if the service belongs on this node"
@@ -49,6 +52,13 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
         listens=sorted({*unit.listens, *published}),
         forwarded=published,
     )
+
+
+def _with_following_volumes(container: Container) -> Container:
+    """Count the anonymous volumes of a protected Compose project as named ones, because they can follow."""
+    volumes = tuple(folder for folder, inside in container.private if inside != "/")
+    layer = tuple(each for each in container.private if each[0] not in volumes)
+    return replace(container, written=(*container.written, *volumes), private=layer)
 
 
 def without_guarded(unit: Unit, family: Sequence[Properties]) -> Unit:

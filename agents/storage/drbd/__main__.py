@@ -54,6 +54,15 @@ def _unguard(order: Order) -> None:
         records.save(replace(record, units=(), guarded=False))
 
 
+def _unguard_some(order: Order) -> None:
+    """Remove the guards of units whose folders have left the volume."""
+    for unit in order.units:
+        guard.Guards(records.SYSTEMD).remove(unit, guard.DATA)
+    record = records.need(order.name)
+    records.save(replace(record, units=[each for each in record.units if each not in order.units]))
+    run("systemctl", "daemon-reload")
+
+
 def _unused(step: Callable[[Order], None], order: Order) -> None:
     """Run a step that gives up a set-up. An old configuration can take a volume for new, but the node knows better."""
     if (record := records.find(order.name)) and record.used:
@@ -118,6 +127,9 @@ _CHANGES: Final[Mapping[str, Callable[[Order], Answer]]] = {
     "tidy": _tidy,
     "drop_copies": content.drop_copies,
     "put_back": _put_back,
+    "let_go": content.let_go,
+    "put_back_some": content.put_back_some,
+    "unguard_some": _unguard_some,
     "remove": partial(_remove, with_disk=False),
     "drop_disk": lambda order: disks.remove(records.need(order.name), with_disk=False),
     "enlarge": maintenance.enlarge,

@@ -63,6 +63,7 @@ class Volume(Agent):
         root.mkdir(parents=True, exist_ok=True)
         self._mount_checked(root)
         file_system.refusal_file(self.volume).unlink(missing_ok=True)
+        content.forget_omitted(self.volume, folders)
         seal = content.seal_of(self.volume)
         if lacking := [each for each in folders if each not in seal.get("folders", ())]:
             raise AgentFailure(f"the volume has no complete copy of {lacking[0]}")

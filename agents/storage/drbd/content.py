@@ -33,6 +33,8 @@ from agents.storage.drbd.jobs import Tell
 
 SEAL: Final = "seal.json"
 USED: Final = "used"
+LET_GO: Final = "let-go"
+"""Lists the used folders whose data have a complete copy elsewhere, so that a mount may omit them."""
 ASIDE: Final = "before-vigil"
 
 
@@ -58,6 +60,32 @@ def mark_used(name: str, folders: Sequence[str]) -> None:
         durable.write(root_of(name) / USED, json.dumps(sorted({*used, *folders})))
     if (record := records.find(name)) and not record.used:
         records.save(replace(record, used=True))
+
+
+def let_go(order: Order) -> None:
+    """Permit a mount without the folders that `copy_out` has copied."""
+    if set(order.folders) != records.need(order.name).returned.keys():
+        raise StepError(f"it has no complete copy of {', '.join(order.folders)}")
+    durable.write(enter(order.name) / LET_GO, json.dumps(list(order.folders)))
+
+
+def forget_omitted(name: str, folders: Sequence[str]) -> None:
+    """Let the folders that a mount may omit, and omits, no longer count as data of the volume."""
+    with suppress(FileNotFoundError):
+        if gone := set(json.loads((file := root_of(name) / LET_GO).read_bytes())).difference(folders):
+            durable.write(root_of(name) / USED, json.dumps(sorted(used_folders(name) - gone)))
+            seal = seal_of(name)
+            seal["folders"] = {each: 1 for each in seal["folders"] if each not in gone}
+            durable.write(root_of(name) / SEAL, json.dumps(seal))
+            durable.delete(file)
+
+
+def put_back_some(order: Order) -> None:
+    """Let the copies take the places of the folders that have left, and free their room if the volume is here."""
+    put_back(order.name)
+    if used := used_folders(order.name):
+        gone = (stored(order.name, each) for each in records.need(order.name).returned.keys() - used)
+        run("rm", "-rf", "--one-file-system", "--", *gone)
 
 
 def copy_in(order: Order, tell: Tell, *, last: bool) -> None:

@@ -43,8 +43,8 @@ class Command(Request):
         note="A container of podman, or the name for a new one", key="name",
     )] = ""  # fmt: skip
     compose: Annotated[str, Option(
-        "--compose FOLDER", "A running project of Docker Compose, with data and images.", "Folder", Kind.PROJECTS,
-        hint="such as /srv/paperless", note="The project runs from there", key="folder",
+        "--compose FOLDER", "The running Compose projects in it, with data and images.", "Folder", Kind.PROJECTS,
+        hint="such as /srv/paperless", note="A project runs from there, or several from folders below it", key="folder",
     )] = ""  # fmt: skip
     no_check: Annotated[
         bool, Option("--no-check", "Remove the service's checks.", "Remove the checks", Kind.WITH_ADDRESS)
@@ -81,7 +81,7 @@ def planner(
     if command.no_check:
         typed = {**typed, "--check": ()}
     data = DataRequest().filled(typed)
-    data = replace(data, folders=(command.compose, *data.folders) if command.compose else data.folders).checked()
+    data = data.checked(finds_folders=kind is Kind.PROJECTS)
     if kind not in Kind.SERVICES:
         guest = GuestRequest(MACHINE if command.vm else CONTAINER, command.vm or command.container)
         files = typed if "--folder" in typed else {flag: value for flag, value in typed.items() if flag != "--source"}
@@ -97,7 +97,7 @@ def planner(
     if data.folders and not wish.folders.added:
         wish = replace(wish, folders=replace(wish.folders, source=""))
     if command.compose:
-        return partial(compose.plan, wish=ComposeRequest(wish, data))
+        return partial(compose.plan, wish=ComposeRequest(command.compose, wish, data))
     return partial(following.plan, wish=wish, data=data, leave=LeaveRequest().filled(typed).checked())
 
 

@@ -1,18 +1,19 @@
-"""Gives a running project of Docker Compose to the cluster.
+"""Gives running projects of Docker Compose to the cluster, as one service (`members`).
 
 Theory of operation. The order is:
 
-1. Both nodes get the project's unit, which is not enabled, and its keeper. The active node notes the images.
-2. The unit becomes active where the project runs. No container changes.
+1. Both nodes get each project's unit, which is not enabled, and one keeper. The active node notes the images.
+2. The units become active where the projects run. No container changes.
 3. The spare fetches the images.
-4. The unit and the project's folders go through `crm.workflows.protect.data.adopt`, onto a volume or into the mirror.
+4. The units and the projects' folders go through `crm.workflows.protect.data.adopt`, onto a volume or into the mirror.
 
-The plan of the last step is made before the first one, from what the nodes will answer then. Until the cluster has the
+The plan of the last step is made before the first one, from what the nodes will answer then. Until the cluster has a
 unit, an error gives the plain project back. After a power cut, the record says which node has the project.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
+from functools import reduce
 from typing import Any
 
 from lxml.etree import _Element
@@ -20,23 +21,27 @@ from lxml.etree import _Element
 from agents.common.foreign_text import command_line
 from agents.common.secrecy import covered
 from agents.services.compose import facts
-from agents.services.compose.facts import Host, Order
+from agents.services.compose.facts import Host, Neighbour, Order
 from agents.services.units.facts import Unit
-from agents.storage.drbd import facts as volumes
+from agents.storage.mirror.scope import is_within
 from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import find, places, state_in, state_of
 from crm.admin.verbs.target import Target
 from crm.api.node_names import spelled
 from crm.cib.records import left_out
+from crm.config.releases import too_old
 from crm.forecast.review.self_starting import units_of
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect.compose import mirror, nodes
+from crm.workflows.protect.compose import leaving, members, mirror, nodes
+from crm.workflows.protect.compose.members import Members
 from crm.workflows.protect.data import adopt as data
+from crm.workflows.protect.data import resources as volumes
 from crm.workflows.protect.data.request import DataRequest
 from crm.workflows.protect.folders.request import FolderRequest
-from crm.workflows.protect.service import allowed, services
+from crm.workflows.protect.request import NeedsRequest
+from crm.workflows.protect.service import allowed
 from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
 lazy from crm.workflows.protect.compose.request import ComposeRequest
@@ -44,15 +49,11 @@ lazy from crm.workflows.protect.compose.request import ComposeRequest
 
 @dataclass(frozen=True, slots=True)
 class Project:
-    """All that was decided. `host`: the answer of the node with the project. `is_new`: the cluster lacks its unit.
-
-    `lacks`: why the nodes cannot have a volume, if this command begins the mirror.
-    """
+    """All that was decided. `host`: the answer of the node with the project. `is_new`: the cluster lacks its unit."""
 
     order: Order
     host: Host
     is_new: bool
-    lacks: Sequence[str] = ()
 
     @property
     def unit(self) -> str:
@@ -60,7 +61,7 @@ class Project:
 
     @property
     def record_folder(self) -> str:
-        return _locate_record(self.order.name)
+        return facts.locate_record(self.order.name)
 
     @property
     def spares(self) -> list[str]:
@@ -70,8 +71,7 @@ class Project:
         order = self.order
         yield f"{order.name} has {listed(list(self.host.containers))} on {order.home}, from {listed(self.host.files)}."
         if self.is_new:
-            yield f"{listed(order.nodes)} get the units {self.unit} and {facts.name_keeper(order.name)}."
-        yield f"{listed(self.spares)} fetches missing images from {order.home}, with TLS on port {order.port}."
+            yield f"{listed(order.nodes)} get the unit {self.unit}."
 
     def actions(self) -> Iterator[Action]:
         home = self.order.home
@@ -81,13 +81,6 @@ class Project:
             yield self._step(f"Let {self.unit} stand for the containers on {home}.", home, "adopt")
         for node in self.spares:
             yield self._step(f"Copy the images to {node}.", node, "fetch")
-
-    def report(self, target: Target, service: str) -> Report:
-        where = places(find(state_of(target), service))
-        return Report(
-            nodes.describe_containers(target, where[0].node, service, [self.unit]) if where else (),
-            remaining=tuple(f"{each}." for each in self.host.survey.limits),
-        )
 
     def _step(self, text: str, node: str, step: str) -> Action:
         def run(run: Run) -> None:
@@ -147,30 +140,60 @@ class _Prepared:
         )
 
 
+@dataclass(frozen=True, slots=True)
+class SetUp:
+    """`lacks`: why the nodes cannot have a volume, if this command begins the mirror."""
+
+    members: Members
+    projects: Sequence[Project]
+    lacks: Sequence[str]
+
+    @property
+    def limits(self) -> tuple[str, ...]:
+        own = (_name(each, text, self.projects) for each in self.projects for text in each.host.survey.limits)
+        return tuple(f"{each}." for each in (*own, *self.members.list_left_out()))
+
+    def steps(self) -> Iterator[str]:
+        first, names = self.projects[0], list(map(facts.find_project, self.members.units))
+        if names[1:]:
+            yield f"The service {self.members.name} has the projects {listed(names)}, which start in this order."
+        yield from (text for each in self.projects for text in each.steps())
+        order = first.order
+        way = f"with {facts.name_keeper(order.keeper)} and TLS on port {order.port}"
+        yield f"{listed(first.spares)} fetches missing images from {order.home}, {way}."
+
+    def report(self, target: Target, service: str) -> Report:
+        where, units = places(find(state_of(target), service)), [each.unit for each in self.projects]
+        return Report(
+            nodes.describe_containers(target, where[0].node, service, units) if where else (), remaining=self.limits
+        )
+
+
+def _name(project: Project, text: str, projects: Sequence[Project]) -> str:
+    """Return a sentence about a project. Among several, a service's name alone would not tell which one is meant."""
+    return f"{project.order.name}: {text}" if projects[1:] else text
+
+
 def plan(target: Target, configuration: Configuration, wish: ComposeRequest) -> Work:
     """Check all nodes, and write the service into `configuration`. Raise WizardError with all problems."""
-    project = _decide(target, configuration.base, wish)
-    known = next((each for each in services(configuration.base) if project.unit in each.units), None)
-    name = wish.service.name or (known.name if known else "")
-    if not name:  # A resource's id cannot begin with a digit.
-        name = f"compose-{project.order.name}" if project.order.name[0].isdigit() else project.order.name
-    if not known and any(each.name == name for each in services(configuration.base)):
-        raise refusal(name, [f"the cluster has a resource {name} already; expected another --name"])
-    base = _plan_service(target, configuration, project, wish, name)
+    made = _decide(target, configuration.base, wish)
+    base = _plan_service(target, configuration, made, wish)
 
     def prove(run: Run) -> Report:
-        return (base.proof(run) if base.proof else Report(())).followed_by(project.report(run.target, base.name))
+        return (base.proof(run) if base.proof else Report(())).followed_by(made.report(run.target, base.name))
 
-    limits = tuple(f"{each}." for each in project.host.survey.limits)
     return replace(
         base,
         line=wish.line,
-        steps=(*project.steps(), *base.steps),
-        facts=tuple(f"A volume would lose no flushed write, but {each}" for each in project.lacks),
-        questions=(*limits, *([mirror.COST] if project.lacks else []), *base.questions),
-        actions=(*project.actions(), *base.actions),
+        steps=(*made.steps(), *base.steps),
+        facts=tuple(f"A volume would lose no flushed write, but {each}" for each in made.lacks),
+        questions=(*made.limits, *([mirror.COST] if made.lacks else []), *base.questions),
+        actions=(*(action for each in made.projects for action in each.actions()), *base.actions),
         proof=prove,
-        risks=(*base.risks, *_of_private(project, configuration.root, wish.line)),
+        risks=(
+            *base.risks,
+            *(risk for each in made.projects for risk in _of_private(each, configuration.root, wish.line)),
+        ),
     )
 
 
@@ -184,48 +207,99 @@ def _of_private(project: Project, cib: _Element, line: str) -> Iterator[Risk]:
         yield Risk(RiskCode.STATE_LEFT_BEHIND, name, text, safe, tuple(findings))
 
 
-def _plan_service(
-    target: Target, configuration: Configuration, project: Project, wish: ComposeRequest, name: str
-) -> Work:
-    stored = wish.with_folders([*project.host.survey.folders, project.record_folder], project.order.home)
-    service, prepared = replace(wish.service, units=(project.unit,), name=name), _Prepared(target, project)
-    if not project.order.is_mirrored:
+def _plan_service(target: Target, configuration: Configuration, made: SetUp, wish: ComposeRequest) -> Work:
+    order, name = made.projects[0].order, made.members.name
+    folders = [folder for each in made.projects for folder in (*each.host.survey.folders, each.record_folder)]
+    stored, prepared = wish.with_folders(folders, order.home), reduce(_Prepared, made.projects, target)
+    service = replace(wish.service, units=made.members.units, name=name, needs=_without(wish.service.needs, name))
+    if not order.is_mirrored:
         return data.plan(prepared, configuration, service, stored)
-    files = FolderRequest.of(stored.folders, source=stored.source if project.is_new else "")
+    files = FolderRequest.of(stored.folders, source=stored.source if any(each.is_new for each in made.projects) else "")
+    files = mirror.fit(configuration.base, name, replace(files, lacks_volume=True))
     try:
-        return data.plan(
-            prepared, configuration, replace(service, folders=replace(files, lacks_volume=True)), DataRequest()
-        )
+        return data.plan(prepared, configuration, replace(service, folders=files), DataRequest())
     except WizardError as error:
-        if not project.lacks:
+        if not made.lacks:
             raise
         raise refusal(
-            name, (*project.lacks, mirror.BETTER, *(f"for the mirror, {each}" for each in error.problems))
+            name, (*made.lacks, mirror.BETTER, *(f"for the mirror, {each}" for each in error.problems))
         ) from None
 
 
-def _locate_record(name: str) -> str:
-    return f"{volumes.COMPOSE_HOME}/{name}"
+def _without(needs: NeedsRequest, service: str) -> NeedsRequest:
+    """Return the needs of a project that is part of the service which they name."""
+    kept = {
+        key: tuple(each for each in getattr(needs, key) if each != service)
+        for key in ("needs", "restart_with", "beside")
+    }
+    return replace(needs, **kept)
 
 
-def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> Project:
-    members = {each.name: each.online and not each.unclean for each in state_in(cib).nodes if not each.is_remote}
-    online, asked = [node for node in members if members[node]], Order(folder=wish.folder, ip=wish.service.ip)
-    hosts = {node: nodes.inspect(target, node, asked) for node in online}
-    host = hosts[home := _find_home(hosts, wish.folder)]
-    known = next((each for each in services(cib) if facts.name_unit(host.name) in each.units), None)
-    if known and not asked.ip and known.addresses:
-        host = nodes.inspect(target, home, replace(asked, ip=next(iter(known.addresses))))
-    pair = _choose_pair(cib, wish, known.name if known else "", list(members))
-    if problems := list(_check_pair(pair, home, online)):
-        raise refusal(host.name, problems)
-    has_mirror = mirror.has(cib, _locate_record(host.name))
-    lacks = [] if known or has_mirror else mirror.list_lacks(target, host.name, pair)
-    is_mirrored = has_mirror or bool(lacks)
-    if is_mirrored:
-        _refuse_volume(wish, known.name if known else host.name, lacks)
-    order = Order(host.name, wish.folder, "", home, pair, 0, host.stop_s, is_mirrored=is_mirrored)
-    return Project(replace(order, port=_check_spare(target, order, host, lacks)), host, known is None, lacks)
+def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
+    states = {each.name: each.online and not each.unclean for each in state_in(cib).nodes if not each.is_remote}
+    hosts = {
+        node: nodes.inspect(target, node, Order(folder=wish.folder, ip=wish.service.ip))
+        for node in states
+        if states[node]
+    }
+    if older := [too_old(node) for node, each in hosts.items() if each.is_older]:
+        raise refusal(wish.folder, older)
+    home, asked = _find_home(hosts, wish.folder)
+    chosen = members.choose(cib, wish.service, asked, hosts[home].projects)
+    pair = _choose_pair(cib, wish, chosen.name if chosen.service else "", list(states))
+    if problems := [*_check_pair(pair, home, list(hosts)), *_check_members(cib, chosen, home)]:
+        raise refusal(chosen.name, problems)
+    has_mirror = mirror.has(cib, [*chosen.present, *(each.name for each in chosen.taken)])
+    lacks = [] if chosen.service or has_mirror else mirror.list_lacks(target, asked[0].name, pair)
+    if is_mirrored := has_mirror or bool(lacks):
+        _refuse_volume(wish, chosen.name, lacks)
+    ip = wish.service.ip or next(iter(chosen.service.addresses if chosen.service else ()), "")
+    followed = [*volumes.folders_of(cib, chosen.name), *mirror.list_folders(cib, chosen.name), *wish.data.folders]
+    found = _survey(target, home, chosen.taken, ip, followed)
+    keeper, port = _choose_keeper(target, home, pair, (chosen.present or [asked[0].name])[0])
+    projects = [
+        Project(
+            Order(each.name, each.folder, "", home, pair, port, host.stop_s, is_mirrored=is_mirrored, keeper=keeper),
+            host,
+            each.name not in chosen.present,
+        )
+        for each, host in zip(chosen.taken, found, strict=True)
+    ]
+    _check_spare(target, chosen.name, projects, lacks)
+    return SetUp(chosen, projects, lacks)
+
+
+def _survey(target: Target, home: str, taken: Sequence[Neighbour], ip: str, followed: Sequence[str]) -> list[Host]:
+    """Inspect each project. What one of them only reads may follow with another one."""
+    orders = [Order(each.name, each.folder, ip) for each in taken]
+    found = [nodes.inspect(target, home, each) for each in orders]
+    followed = [*followed, *(folder for each in found for folder in each.survey.folders)]
+    return [
+        nodes.inspect(target, home, replace(order, followed=followed))
+        if any(is_within(path, each) for path in host.survey.paths for each in followed)
+        else host
+        for order, host in zip(orders, found, strict=True)
+    ]
+
+
+def _choose_keeper(target: Target, home: str, pair: Sequence[str], first: str) -> tuple[str, int]:
+    """Return the name and the port of the service's keeper. `first`: its first project. Port 0: none is free."""
+    hosts = [nodes.inspect(target, node, Order(first)) for node in sorted(pair, key=lambda node: node != home)]
+    free = max({*hosts[0].free_ports} & {*hosts[1].free_ports}, default=0)
+    return next(((each.keeper or first, each.port) for each in hosts if each.port), (first, free))
+
+
+def _check_members(cib: _Element, chosen: Members, home: str) -> Iterator[str]:
+    for each in (each.name for each in chosen.taken if not facts.NAME.fullmatch(each.name)):
+        yield f"a project is called {each!r}; expected up to 48 small letters, digits, _ and -"
+    if chosen.service is None:
+        return
+    if chosen.service.element.tag != "group" and leaving.find_service(cib, project := chosen.present[0]):
+        yield f"it is leaving its service; first finish that:  crm unprotect {facts.name_unit(project)}"
+    is_joined = any(each.name not in chosen.present for each in chosen.taken)
+    if is_joined and {each.node for each in places(find(state_in(cib), chosen.service.name))} != {home}:
+        move = command_line(("crm", "resource", "move", chosen.service.name, home))
+        yield f"the new project runs on {home}, and the service does not; first:  {move}"
 
 
 def _choose_pair(cib: _Element, wish: ComposeRequest, service: str, members: list[str]) -> list[str]:
@@ -241,36 +315,57 @@ def _refuse_volume(wish: ComposeRequest, name: str, lacks: Sequence[str]) -> Non
         raise refusal(name, (*why, "--data, --data-size, --data-device and --trusted-network need a volume"))
 
 
-def _check_spare(target: Target, order: Order, host: Host, lacks: Sequence[str]) -> int:
-    """Return the port for the keepers. Raise WizardError if the project cannot follow."""
-    survey, home, node = host.survey, order.home, next(each for each in order.nodes if each != order.home)
-    needs = Order(host.name, paths=survey.paths, volumes=survey.volumes, networks=survey.networks)
-    spare = nodes.inspect(target, node, needs)
-    port = host.port or spare.port or max({*host.free_ports} & {*spare.free_ports}, default=0)
-    problems = [*survey.problems, *_compare(node, spare, home, host)]
-    if not (port or spare.problem):
+def _check_spare(target: Target, name: str, projects: Sequence[Project], lacks: Sequence[str]) -> None:
+    """Raise WizardError if a project cannot follow."""
+    order, host, node = projects[0].order, projects[0].host, projects[0].spares[0]
+    problems = []
+    for each in projects:
+        survey = each.host.survey
+        spare = nodes.inspect(
+            target, node, Order(each.order.name, paths=survey.paths, volumes=survey.volumes, networks=survey.networks)
+        )
+        problems += [_name(each, text, projects) for text in (each.host.problem, *survey.problems) if text]
+        problems += _compare(node, spare, order.home, each.host)
+    if not (order.port or spare.problem):
         problems.append(f"no TCP port from {min(facts.PORTS)} to {max(facts.PORTS)} is free on both nodes")
     if order.is_mirrored and not problems:
-        problems += mirror.check_owners(target, survey.folders, home, {home: host, node: spare})
+        folders = [folder for each in projects for folder in each.host.survey.folders]
+        problems += mirror.check_owners(target, folders, order.home, {order.home: host, node: spare})
         problems += (*lacks, mirror.BETTER) if problems and lacks else ()
     if problems:
-        raise refusal(host.name, (*problems, *(f"also note that {each}" for each in survey.limits)))
-    return port
+        limits = (f"also note that {text}" for each in projects for text in each.host.survey.limits)
+        raise refusal(name, dict.fromkeys((*problems, *limits)))
 
 
-def _find_home(hosts: Mapping[str, Host], folder: str) -> str:
-    """Return the node whose data count. Raise WizardError."""
-    running = [node for node, each in hosts.items() if each.running]
-    found = running or [node for node, each in hosts.items() if each.has_record]
-    if len(found) == 1:
-        return found[0]
+def _find_home(hosts: Mapping[str, Host], folder: str) -> tuple[str, list[Neighbour]]:
+    """Return the node whose data count, and the projects that a folder stands for. Raise WizardError."""
+    if len(found := {node: each for node, each in _list_meant(hosts, folder).items() if each}) == 1:
+        return found.popitem()
     if found:
-        problems = [f"{listed(found)} each have the project; stop it on the node whose data do not count"]
+        names = listed([f"{node} has {listed([one.name for one in each])}" for node, each in found.items()])
+        problems = [f"{listed(list(found))} each have the project, or one below that folder: {names}"]
+        problems.append("name the folder of one project, and stop it on the node whose data do not count")
     else:
         start = f"{command_line(('cd', folder))} && docker compose up -d"
         problems = [f"{node}: {each.problem}" for node, each in hosts.items() if each.problem]
         problems = problems or [f"no node runs a project from there; start it on the node with its data:  {start}"]
     raise refusal(folder, problems)
+
+
+def _list_meant(hosts: Mapping[str, Host], folder: str) -> dict[str, list[Neighbour]]:
+    """Return the project of a folder, or else those below it, for each node that has them."""
+    if not any(each.name for each in hosts.values()):
+        return {
+            node: [each for each in host.projects if is_within(each.folder, host.folder)]
+            for node, host in hosts.items()
+        }
+    having = [node for node, each in hosts.items() if each.running]
+    having = having or [node for node, each in hosts.items() if each.has_record]
+    return {node: [_find_own(hosts[node], folder)] for node in having}
+
+
+def _find_own(host: Host, folder: str) -> Neighbour:
+    return next((each for each in host.projects if each.name == host.name), Neighbour(host.name, folder))
 
 
 def _check_pair(pair: Sequence[str], home: str, online: Sequence[str]) -> Iterator[str]:

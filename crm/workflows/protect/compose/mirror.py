@@ -5,18 +5,20 @@ same name and number on both nodes.
 """
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
+from dataclasses import replace
 from typing import Final
 
 from lxml.etree import _Element
 
-from agents.services.compose.facts import Host
+from agents.services.compose.facts import Host, locate_record
 from agents.storage.drbd import facts as volumes
-from agents.storage.mirror.scope import Scope
+from agents.storage.mirror.scope import Scope, is_within
 from crm.admin.verbs.target import Target
 from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.folders import inventory
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors
+from crm.workflows.protect.work import refusal
 
 COST: Final = (
     "Without DRBD, the project's folders are mirrored. A crash then loses the files of the last moments, and can "
@@ -25,9 +27,25 @@ COST: Final = (
 BETTER: Final = "with DRBD on both nodes, the project gets a volume instead; see:  crm help guide/data"
 
 
-def has(cib: _Element, record_folder: str) -> bool:
-    """Return whether a project is mirrored already, also by an interrupted command."""
-    return any(record_folder in each.listed("paths") for each in mirrors(cib))
+def has(cib: _Element, projects: Iterable[str]) -> bool:
+    """Return whether one of some projects is mirrored already, also by an interrupted command."""
+    records = set(map(locate_record, projects))
+    return any(records.intersection(each.listed("paths")) for each in mirrors(cib))
+
+
+def list_folders(cib: _Element, service: str) -> list[str]:
+    return [path for each in mirrors(cib) if each.service == service for path in each.listed("paths")]
+
+
+def fit(cib: _Element, service: str, wish: FolderRequest) -> FolderRequest:
+    """Return a wish without the folders that lie in mirrored ones. Raise WizardError for one above them."""
+    present = list_folders(cib, service)
+    added = tuple(each for each in wish.added if not any(is_within(each, top) for top in present if top != each))
+    inner = tuple(each for each in present if any(is_within(each, top) for top in added if top != each))
+    if inner:
+        leave = f"first:  crm unprotect {service}"
+        raise refusal(service, [f"{inner[0]} is mirrored, so no folder above it can be added; {leave}"])
+    return replace(wish, added=added)
 
 
 def list_lacks(target: Target, name: str, pair: Sequence[str]) -> list[str]:
@@ -37,7 +55,8 @@ def list_lacks(target: Target, name: str, pair: Sequence[str]) -> list[str]:
 
 def check_owners(target: Target, folders: Sequence[str], home: str, hosts: Mapping[str, Host]) -> Iterator[str]:
     """Yield the owners whose files could get another number on the spare, or on their way back."""
-    scope = Scope(FolderRequest.of(tuple(folders)).added)
+    added = FolderRequest.of(tuple(folders)).added
+    scope = Scope(tuple(each for each in added if not any(is_within(each, top) for top in added if top != each)))
     owners = [each.split(":") for each in inventory.ask(target, [home], scope, home)[home].owners]
     yield from _compare("user", (user for user, _ in owners), home, {node: each.users for node, each in hosts.items()})
     yield from _compare("group", (one for _, one in owners), home, {node: each.groups for node, each in hosts.items()})

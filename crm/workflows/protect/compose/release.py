@@ -9,6 +9,7 @@ the project at a boot.
 from dataclasses import replace
 
 from agents.common.foreign_text import command_line
+from agents.runner.systemd.units import unit_name
 from agents.services.compose import facts
 from agents.services.compose.facts import Order
 from crm.admin.editing.configuration import Configuration
@@ -16,14 +17,21 @@ from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
 from crm.forecast.review.self_starting import units_of
 from crm.workflows.driver.plan import Action, Report, Run, Work
-from crm.workflows.protect.compose import nodes
+from crm.workflows.protect.compose import leaving, nodes
 from crm.workflows.protect.data import release
+from crm.workflows.protect.service import services
 
 
 def plan(target: Target, configuration: Configuration, name: str) -> Work:
     """Plan `crm unprotect` for any service. Raise WizardError."""
     before = set(units_of(configuration.base))
-    work = release.plan(target, configuration, name)
+    project = facts.find_project(unit_name(name)) or name
+    is_service = any(each.name == name for each in services(configuration.base))
+    if not is_service and (service := leaving.find_service(configuration.base, project)):
+        work = leaving.plan(target, configuration, service, project)
+    else:
+        is_project = not is_service and facts.name_unit(name) in before
+        work = release.plan(target, configuration, facts.name_unit(name) if is_project else name)
     for project in filter(None, map(facts.find_project, sorted(before - set(units_of(configuration.root))))):
         work = _add_project(work, target, configuration, project)
     return work
@@ -39,6 +47,8 @@ def _add_project(work: Work, target: Target, configuration: Configuration, proje
     if not any(each.port for each in hosts.values()) and not home:
         return work
 
+    keeper = next((each.keeper for each in hosts.values() if each.keeper), project)
+
     def removing(node: str) -> Action:
         order = Order(project, home=home)
         text = f"Remove the units of {project} from {node}."
@@ -50,7 +60,7 @@ def _add_project(work: Work, target: Target, configuration: Configuration, proje
         state = (
             f"runs on {home}, with its restart policies" if runs else "is stopped. To start it:  docker compose up -d"
         )
-        disable = command_line(("systemctl", "disable", "--now", facts.name_keeper(project)))
+        disable = command_line(("systemctl", "disable", "--now", facts.name_keeper(keeper)))
         left = (
             f"{each.name} is offline. If it has the project, there:  {disable}" for each in members if not each.online
         )

@@ -1,5 +1,6 @@
 """What a user asks of `crm protect --compose`."""
 
+import os
 from dataclasses import dataclass, replace
 from pathlib import PurePosixPath
 from typing import Final
@@ -15,31 +16,30 @@ UNKNOWN_UNIT: Final = "compose"
 
 @dataclass(frozen=True, slots=True)
 class ComposeRequest:
-    """`service` has address, checks, name, nodes and needs. `data` has the project's folder first, and the room."""
+    """`service` has address, checks, name, nodes and needs. `data` has further folders, and the room."""
 
+    folder: str
     service: ProtectRequest
     data: DataRequest
 
     def __post_init__(self) -> None:
-        if not self.data.folders:
-            raise WizardError("nothing was changed", ["expected the folder of the project, such as /srv/shop"])
-
-    @property
-    def folder(self) -> str:
-        return self.data.folders[0]
+        if not (self.folder.startswith("/") and self.folder.isprintable()):
+            problem = f"--compose is {self.folder!r}; expected the whole path of a folder, such as /srv/shop"
+            raise WizardError("nothing was changed", [problem])
+        object.__setattr__(self, "folder", os.path.normpath(self.folder))
 
     @property
     def line(self) -> str:
         head = command_line(("crm", "protect", "--compose", self.folder))
         rest = replace(self.service, units=()).line.removeprefix("crm protect")
-        return f"{head}{rest} {command_line(replace(self.data, folders=self.data.folders[1:]).words)}".rstrip()
+        return f"{head}{rest} {command_line(self.data.words)}".rstrip()
 
     @property
     def asks_for_volume(self) -> bool:
-        return bool(self.data.folders[1:] or self.data.size or self.data.devices or self.data.trusted)
+        return bool(self.data.folders or self.data.size or self.data.devices or self.data.trusted)
 
     def with_folders(self, found: list[str], home: str) -> DataRequest:
         """Return the wish for the volume. A further folder of the user may contain some that were found."""
-        named = list(dict.fromkeys((*found, *self.data.folders[1:])))
+        named = list(dict.fromkeys((*found, *self.data.folders)))
         outer = [each for each in named if set(named).isdisjoint(map(str, PurePosixPath(each).parents))]
         return DataRequest.of(tuple(outer), self.data.size, self.data.devices, home, self.data.trusted)

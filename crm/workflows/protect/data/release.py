@@ -112,7 +112,7 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     order, found = service_volume.survey(target, state, cib, service.name, Order(parts.name, parts.folders))
     online = [node for node in parts.nodes or (found.machines if parts.clone else ()) if node in found.machines]
     hosts = {node: nodes.inspect(target, node, order) for node in dict.fromkeys((home, *online))}
-    if problems := [*_of_room(home, hosts[home]), *service_volume.of_shell(target, home, parts.folders)]:
+    if problems := [*of_room(home, hosts[home]), *service_volume.of_shell(target, home, parts.folders)]:
         raise WizardError(title, problems)
 
     back = Return(parts, Move(service.name, home, order, choices.data_bytes(hosts[home]), Phase.SERVING), hosts)
@@ -173,7 +173,7 @@ def _problems(state: ClusterState, service: Service, name: str, parts: Parts, ho
             yield f"{need.second} needs its volume; to end that:  crm configure delete {need.reason.split()[-1]}"
 
 
-def _of_room(home: str, host: Host) -> Iterator[str]:
+def of_room(home: str, host: Host) -> Iterator[str]:
     needed: Counter[int] = Counter()
     for path, folder in host.folders.items():
         needed[folder.disk] += folder.size_bytes

@@ -38,7 +38,8 @@ class DataRequest(Request):
     source: SourceNode = ""
     trusted: TrustedNetwork = ""
 
-    def checked(self) -> Self:
+    def checked(self, *, finds_folders: bool = False) -> Self:
+        """`finds_folders`: the plan will add folders of its own."""
         paths = tuple(dict.fromkeys(str(PurePosixPath(each)) for each in self.folders))
         size, devices = self.size, tuple(self.devices)
         problems = list(facts.mistakes(paths))
@@ -49,7 +50,7 @@ class DataRequest(Request):
                 problems.append(f"--data-device is {each!r}; expected one such as /dev/sdb or alpha=/dev/sdb")
         if len({_split(each)[0] for each in devices}) < len(devices):
             problems.append("--data-device names two devices for a node; expected NODE=DEVICE for each")
-        if (size or devices) and not paths:
+        if (size or devices) and not (paths or finds_folders):
             problems.append("--data-size and --data-device need --data FOLDER")
         trusted = read_trusted_network(self.trusted, problems)
         if problems:

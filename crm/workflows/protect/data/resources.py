@@ -46,6 +46,7 @@ _LOSING: Final = "{}-data-losing"
 _CHECKING: Final = "{}-data-checking"
 _SAVING: Final = "{}-data-saving"
 _NEW_DISK: Final = "{}-data-new-"
+_LEFT: Final = "-data-left-"
 _DRBD: Final = (
     # With a first score of 0, a node does not try to serve a copy that may be outdated.
     'adjust_master_score="0 10 1000 10000" op start timeout=240s op stop timeout=240s op promote timeout=240s '
@@ -73,6 +74,10 @@ def folders_in(cib: _Element) -> list[str]:
     """Return the folders of all volumes."""
     settings = Reader(cib)
     return [each for mount in _mounts(cib).values() for each in claims.words(settings.parameter(mount, "folders").text)]
+
+
+def folders_of(cib: _Element, service: str) -> Sequence[str]:
+    return parts.folders if (parts := of_service(cib, service)) else ()
 
 
 def of_service(cib: _Element, service: str) -> Parts | None:
@@ -281,6 +286,19 @@ def leave(cib: _Element, parts: Parts, phase: Phase, home: str) -> None:
     """Let the service do without the volume, on one node."""
     _delete(cib, parts.mount, parts.name + Phase.FILLING)
     _pin(cib, parts.name, parts.service, phase, home)
+
+
+def note_departure(cib: _Element, name: str, primitive: str, home: str) -> None:
+    """Note that the folders of a unit have left a volume, and that one node has their copies. It ends with the unit."""
+    _write(cib, f"location {primitive}{_LEFT}{name} {primitive} rule -inf: #uname ne {quote(home)}")
+
+
+def find_departure(cib: _Element, primitive: str) -> tuple[str, str] | None:
+    """Return the volume and the node of `note_departure`."""
+    for each in cib.iterfind("configuration/constraints/rsc_location"):
+        if each.get("rsc") == primitive and (name := each.get("id", "").partition(_LEFT)[2]):
+            return name, _named_in(each)[0]
+    return None
 
 
 def stop_drbd(cib: _Element, parts: Parts) -> None:

@@ -1,5 +1,7 @@
-"""A mock of Docker's HTTP API on a socket, and of the two commands of Compose that a start uses."""
+"""A mock of Docker's HTTP API on a socket, and of the commands of Compose that a start uses."""
 
+import base64
+import hashlib
 import json
 import re
 import socketserver
@@ -20,6 +22,15 @@ def image_id(version: int) -> str:
     return f"sha256:{version:064x}"
 
 
+def _hash(service: dict) -> str:
+    return hashlib.sha256(json.dumps({**service, "image": ""}, sort_keys=True).encode()).hexdigest()
+
+
+def _has(container: dict, label: str) -> bool:
+    key, equals, value = label.partition("=")
+    return key in container["Config"]["Labels"] and (not equals or container["Config"]["Labels"][key] == value)
+
+
 class MockDocker:
     """An image is as old as its version is low."""
 
@@ -27,6 +38,8 @@ class MockDocker:
         self.root, self.images, self.names, self.containers, self.volumes = folder / "docker", set(), {}, {}, set()
         self.config = {"services": {"web": {"image": "shop"}}, "volumes": {}}
         self.started, self.log, self.breaks_after_volume, self._count = [], b"", False, 0
+        self.networks, self.hollow, self.broken, self.files = {}, set(), set(), {}
+        """`hollow`: images without layers. `broken`: services that do not start. `files`: each container's layer."""
         self.root.mkdir()
         (folder / "docker.pid").touch()
         mock = self
@@ -37,7 +50,8 @@ class MockDocker:
                 found = mock.answer(self.command, unquote(url.path), dict(parse_qsl(url.query)), self.read_body())
                 content = found if isinstance(found, bytes) else json.dumps(found or {}).encode()
                 content = b"[]" if found == [] else content
-                self.wfile.write(b"HTTP/1.0 %d \r\n\r\n%s" % (404 if found is None else 200, content))
+                stat = b"X-Docker-Container-Path-Stat: %s\r\n" % base64.b64encode(content) * (self.command == "HEAD")
+                self.wfile.write(b"HTTP/1.0 %d \r\n%s\r\n%s" % (404 if found is None else 200, stat, content))
 
             def read_body(self) -> bytes:
                 if not self.headers["Transfer-Encoding"]:
@@ -47,7 +61,7 @@ class MockDocker:
                     body += self.rfile.read(size + 2)[:-2]
                 return body
 
-            do_GET = do_POST = do_DELETE = answer
+            do_GET = do_POST = do_DELETE = do_HEAD = answer
 
         self._server = socketserver.UnixStreamServer(str(folder / "docker.sock"), Handler)
         self._server.handle_error = lambda *_: None  # A caller may give up in the middle.
@@ -64,18 +78,27 @@ class MockDocker:
     def create(self, service: str, name: str, *, running=True, created_s=None, one_off=False, health="") -> dict:
         self._count += 1
         labels = {"project": "shop", "service": service, "project.working_dir": "/srv/shop", "oneoff": str(one_off)}
+        labels |= {"container-number": "1", "config-hash": _hash(self.config["services"].get(service, {}))}
         made = {
             "Id": f"c{self._count}",
             "Name": f"/shop-{service}-1",
             "Image": self.names.get(name, name),
             "Created": datetime.fromtimestamp(created_s or time.time() + self._count, UTC).isoformat(),
             "Config": {"Image": name, "Labels": {f"{LABEL}.{key}": value for key, value in labels.items()}},
-            "State": {"Running": running, **({"Health": {"Status": health}} if health else {})},
+            "State": {
+                "Running": running,
+                "StartedAt": "2020-01-01T00:00:00Z",
+                **({"Health": {"Status": health}} if health else {}),
+            },
         }
         self.containers[made["Id"]] = made
         return made
 
     def compose(self, *words: str, **_: object) -> str:
+        if "--hash" in words:
+            return "\n".join(f"{name} {_hash(each)}" for name, each in self.config["services"].items())
+        if "--variables" in words or "--environment" in words:
+            return "{}"
         if "config" in words:
             return json.dumps(self.config)
         files = [Path(after) for word, after in pairwise(words) if word == "--file"]
@@ -84,20 +107,73 @@ class MockDocker:
             wanted = self.config["services"][service] | chosen.get(service, {})
             if self.names.get(wanted["image"], wanted["image"]) not in self.images:
                 raise StepError("docker compose has failed: No such image")
-            made = self.create(service, wanted["image"], health=wanted.get("health", ""))
+            if service in self.broken:
+                raise StepError(f"docker compose has failed: {service} cannot start")
+            old = next((each for each in self.containers.values() if _has(each, f"{LABEL}.service={service}")), None)
+            made = (
+                old
+                if old and "--no-recreate" in words
+                else self.create(service, wanted["image"], health=wanted.get("health", ""))
+            )
+            if old and made is not old:
+                made["Mounts"] = self.containers.pop(old["Id"]).get("Mounts")
+            made["State"]["Running"] = "--no-start" not in words
+            if "--no-start" in words:
+                continue
             self.started.append((service, int(made["Image"][7:], 16)))
         return ""
 
     def answer(self, method: str, path: str, query: dict, body: bytes) -> object:
         if path == "/info":
             return {"DockerRootDir": str(self.root)}
+        if path in ("/networks", "/volumes"):
+            return list(self.networks.values()) if path == "/networks" else {"Volumes": []}
+        if path == "/commit":
+            self.pull("", 28)
+            self.files[image_id(28)] = self.files[query["container"]]
+            return {"Id": image_id(28)}
         kind, rest = path[1:].split("/", 1)
         return getattr(self, f"_{kind}")(method, rest, query, body)
 
-    def _containers(self, method: str, rest: str, *_: object) -> object:
+    def _networks(self, method: str, rest: str, _: dict, body: bytes) -> object:
+        if method == "POST":
+            self.networks[made["Name"]] = (made := json.loads(body)) | {"Id": made["Name"]}
+            return {}
+        return self.networks.pop(rest) if method == "DELETE" else self.networks.get(rest)
+
+    def _create_idle(self, name: str, given: dict) -> object:
+        if given["Image"] in self.hollow:
+            return None
+        made = self.create("", given["Image"], running=False)
+        made |= {"Name": f"/{name}", "State": {"Running": False}}
+        made["Mounts"] = [
+            {"Name": each["Source"], "Destination": each["Target"]} for each in given["HostConfig"]["Mounts"]
+        ]
+        made["Config"]["Labels"] = given["Labels"]
+        return made
+
+    def _containers(self, method: str, rest: str, query: dict, body: bytes) -> object:
+        key, _, verb = rest.partition("/")
         if rest == "json":
-            states = {key: each["State"]["Running"] for key, each in self.containers.items()}
-            return [{"Id": key, "State": "running" if runs else "exited"} for key, runs in states.items()]
+            labels = json.loads(query["filters"])["label"]
+            found = (each for each in self.containers.values() if all(_has(each, label) for label in labels))
+            return [
+                {
+                    "Id": each["Id"],
+                    "Names": [each["Name"]],
+                    "State": "running" if each["State"]["Running"] else "exited",
+                }
+                for each in found
+            ]
+        if rest == "create":
+            return self._create_idle(query.get("name", ""), json.loads(body))
+        if verb == "stop":
+            self.containers[key]["State"]["Running"] = False
+            return {}
+        if verb == "changes":
+            return [{"Path": each, "Kind": 1} for each in self.files.get(key, ())]
+        if verb == "archive":
+            return {"size": self.files[key][query["path"]], "mode": 0o644, "mtime": "2100-01-01T00:00:00Z"}
         if method == "DELETE":
             return self.containers.pop(rest)
         return self.log if rest.endswith("/logs") else self.containers.get(rest.removesuffix("/json"))
@@ -126,7 +202,7 @@ class MockDocker:
 
     def _volumes(self, method: str, rest: str, _: dict, body: bytes) -> object:
         if method == "GET":
-            return {"Name": rest} if rest in self.volumes else None
+            return {"Name": rest, "Driver": "local"} if rest in self.volumes else None
         self.volumes.add(name := json.loads(body)["Name"])
         (self.root / "volumes" / name / "_data").chmod(0o755)
         return None if self.breaks_after_volume else {}

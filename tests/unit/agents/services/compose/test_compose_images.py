@@ -5,7 +5,7 @@ import shutil
 import socket
 import struct
 import time
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from dataclasses import replace
 from ipaddress import ip_interface
 from pathlib import Path
@@ -15,11 +15,12 @@ import pytest
 from mock_docker import MockDocker, image_id
 
 from agents.checks.check import Result
-from agents.runner.containers import kept_services
+from agents.runner.containers import duties
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError
-from agents.runner.repair.containers import REPLACE_S, Watch
-from agents.services.compose import checks, docker, facts, images, logs, mirrored, outlook, record, starting
+from agents.runner.repair.containers import REPLACE_S
+from agents.runner.repair.projects import ProjectWatch
+from agents.services.compose import checks, docker, facts, images, leftovers, logs, mirrored, outlook, record, starting
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
 from agents.services.compose.keeper import RETRY_S, Keeper, Listener
@@ -61,8 +62,9 @@ def engine(tmp_path, monkeypatch):
     made.flushes = []
     monkeypatch.setattr(docker, "run", lambda *words: made.flushes.append((words[0], set(made.images))))
     monkeypatch.setattr(facts, "RUN", tmp_path / "run")
-    monkeypatch.setattr(kept_services, "FOLDER", tmp_path / "run")
+    monkeypatch.setattr(duties, "FOLDER", tmp_path / "run")
     monkeypatch.setattr(facts, "HOME", tmp_path / "home")
+    monkeypatch.setenv("VIGIL_RUN_DIR", str(tmp_path))
     monkeypatch.chdir(tmp_path)
     write_cluster(HERE.resolved)
     yield made
@@ -269,7 +271,7 @@ def test_a_volume_keeps_its_mode_also_if_its_first_start_breaks_off(engine):
 
 
 def test_a_start_needs_the_health_checks(engine):
-    engine.config["services"]["web"]["health"] = "starting"
+    engine.config["services"]["web"] |= {"health": "starting", "ports": [{"published": "80", "target": 80}]}
     arrive(1)
     with pytest.raises(StepError, match="the health check of shop-web-1 has not passed"):
         starting.start(HERE, Peer(engine, 1), limit_s=0)
@@ -438,9 +440,8 @@ def told_to_the_spare(engine):
             {"volumes": [{"type": "bind", "source": "/srv/none/b", "target": "/b", "read_only": True}]},
             "lacks /srv/none/b",
         ),
-        ({"volumes": [{"type": "volume", "source": "outer", "target": "/c"}]}, "it lacks the volume outer"),
+        ({"volumes": [{"type": "volume", "source": "outer", "target": "/c"}]}, "the volume outer does not follow"),
         ({"ports": [{"host_ip": "192.0.2.1", "published": "80", "target": 80}]}, "only at 192.0.2.1"),
-        ({"ports": [{"published": "8081", "target": 80}]}, "web differs from its files in its ports"),
         ({"ports": [{"host_ip": "192.0.2.100", "published": "80", "target": 80}]}, ""),
     ],
 )
@@ -455,24 +456,170 @@ def test_the_spare_says_when_an_update_has_spoiled_the_failover(engine, monkeypa
     assert told_to_the_spare(engine) == []
     engine.config["volumes"] = {"new": {"name": "shop_new"}, "outer": {"name": "outer", "external": True}}
     engine.config["services"]["web"] |= added
-    engine.create("web", "shop")["HostConfig"] = {"PortBindings": {"80/tcp": [{"HostPort": "80"}]}}
+    engine.create("web", "shop")
     active.do_round(1)
     engine.containers.clear()
     told = told_to_the_spare(engine)
     assert words in " ".join(told) and bool(told) == bool(words)
 
 
-def test_an_anonymous_volume_of_a_new_image_is_told_until_a_person_accepts_it(engine):
+UNNAMED = "ab" * 32
+
+
+def with_anonymous(engine, text):
+    """Let the active node note a container whose anonymous volume has a file with this text."""
     engine.pull("shop", 1)
     arrive(1, node="2")
-    made = engine.create("web", "shop")
-    made["Mounts"] = [{"Type": "volume", "Destination": "/state"}]
-    active = Keeper(HERE, Peer(engine))
-    active.do_round(0)
-    assert "anonymous volume at /state" in outlook.read("shop")["problems"][0]
-    record.change("shop", lambda old: replace(old, accepted=outlook.survey_now(old).limits))
-    active.do_round(1)
-    assert outlook.read("shop")["problems"] == []
+    record.change("shop", lambda old: replace(old, takes_all_volumes=True))
+    (folder := engine.root / f"volumes/{UNNAMED}/_data").mkdir(parents=True)
+    made = engine.create("web", "shop", created_s=1)
+    (folder / "rows").write_text(text)
+    made["Mounts"] = [{"Type": "volume", "Name": UNNAMED, "Source": str(folder), "Destination": "/state", "RW": True}]
+    return folder
+
+
+def move_away(engine):
+    engine.containers.clear()
+    record.change("shop", lambda old: replace(old, node="1"))
+
+
+def test_an_anonymous_volume_that_follows_is_given_to_the_new_container(engine):
+    with_anonymous(engine, "")
+    Keeper(HERE, Peer(engine)).do_round(0)
+    move_away(engine)
+    starting.start(HERE, Peer(engine))
+    (made,) = engine.containers.values()
+    assert (docker.list_anonymous(made), engine.started, engine.volumes) == (
+        {UNNAMED: "/state"},
+        [("web", 1)],
+        {UNNAMED},
+    )
+
+
+@pytest.mark.parametrize(
+    ("text", "is_of_0_6", "starts"), [("rows", False, False), ("", False, True), ("rows", True, True)]
+)
+def test_only_data_in_an_anonymous_volume_that_stays_keep_a_spare_from_starting(
+    engine, promote, text, is_of_0_6, starts
+):
+    promote()
+    with_anonymous(engine, text)
+    record.change("shop", lambda old: replace(old, takes_all_volumes=not is_of_0_6))
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert [
+        "anonymous volume of web at /state does not follow" in each for each in outlook.read("shop")["problems"]
+    ] == [True] * bool(text)
+    move_away(engine)
+    with nullcontext() if starts else pytest.raises(StepError, match="has its data only on n1"):
+        starting.start(HERE, Peer(engine))
+    assert bool(engine.started) == starts
+
+
+def leave_container(engine, files):
+    engine.pull("shop", 1)
+    made = engine.create("web", "shop", running=False, created_s=1)
+    engine.files[made["Id"]] = files
+    return made
+
+
+@pytest.mark.parametrize(("files", "stays"), [({"/app/orders": 9}, True), ({"/tmp/a": 9, "/run/a.pid": 9}, False)])
+def test_a_container_with_data_stays_on_the_spare_and_runs_again(engine, files, stays):
+    made = leave_container(engine, files)
+    Keeper(HERE, Peer(engine, wanted={image_id(1): "shop"})).do_round(0)
+    assert (made["Id"] in engine.containers) == stays
+    arrive(1)
+    starting.start(HERE, Peer(engine))
+    assert made["State"]["Running"] == stays and len(engine.containers) == 1
+
+
+@pytest.mark.parametrize("last", ["1", "2"])
+@pytest.mark.parametrize(("size", "kept"), [(9, ["shop-web-1.kept-c1"]), (0, [])])
+def test_a_start_keeps_the_data_of_a_container_that_compose_would_replace(engine, last, size, kept):
+    made = leave_container(engine, {"/app/orders": size})
+    arrive(1, node=last)
+    engine.config["services"]["web"]["user"] = "33"
+    starting.start(HERE, Peer(engine))
+    assert made["Id"] not in engine.containers and engine.started == [("web", 1)]
+    assert (leftovers.list_kept("shop"), image_id(28) in engine.files) == (kept, bool(kept))
+
+
+def test_an_edit_that_was_not_applied_is_told(engine):
+    engine.pull("shop", 1)
+    arrive(1, node="2")
+    engine.create("web", "shop")
+    engine.config["services"]["web"]["command"] = "other"
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert outlook.read("shop")["problems"] == ["web differs from its files. To apply the files:  docker compose up -d"]
+
+
+def test_a_hook_does_not_replace_the_image_of_its_service_and_the_spare_gets_its_own(engine):
+    engine.pull("init", 1)
+    engine.pull("shop", 2)
+    engine.config["services"]["web"]["pre_start"] = [{"image": "init"}, {"image": "shop"}]
+    arrive(2, node="2")
+    engine.create("web", "shop")
+    del engine.create("web", "init")["Config"]["Labels"]["com.docker.compose.config-hash"]
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert record.read("shop").wanted == {image_id(1): "init", image_id(2): "shop"}
+    move_away(engine)
+    engine.images, engine.names = set(), {}
+    starting.start(HERE, Peer(engine, 1, 2))
+    assert (engine.started, engine.names["init"]) == ([("web", 2)], image_id(1))
+
+
+def test_an_image_counts_only_when_a_container_can_be_created_from_it(engine):
+    engine.pull("shop", 1)
+    engine.hollow.add(image_id(1))
+    assert images.list_missing({image_id(1): "shop"}) == [image_id(1)]
+    engine.hollow.clear()
+    assert (images.list_missing({image_id(1): "shop"}), engine.containers) == ([], {})
+
+
+def test_a_network_is_made_as_it_was_and_replaces_one_that_was_made_by_hand(engine):
+    engine.pull("shop", 1)
+    engine.config |= {"networks": {"web": {"name": "web", "external": True}}}
+    engine.config["services"]["web"]["networks"] = {"web": None}
+    engine.networks["web"] = made = {"Name": "web", "Id": "web", "Driver": "bridge", "Labels": {"of": "proxy"}}
+    arrive(1, node="2")
+    Keeper(HERE, Peer(engine)).do_round(0)
+    move_away(engine)
+    engine.networks["web"] = made | {"Labels": {}}
+    starting.start(HERE, Peer(engine))
+    assert engine.networks == {"web": made}
+
+
+@pytest.mark.parametrize(("broken", "started"), [("admin", {"web"}), ("web", None)])
+def test_only_a_service_that_a_port_needs_fails_the_start(engine, broken, started):
+    engine.config["services"] |= {
+        "admin": {"image": "shop"},
+        "web": {"image": "shop", "ports": [{"published": "80", "target": 80}]},
+    }
+    arrive(1, admin=["shop", image_id(1)])
+    engine.broken.add(broken)
+    with nullcontext() if started else pytest.raises(StepError, match="web cannot start"):
+        starting.start(HERE, Peer(engine, 1))
+    assert {name for name, _ in engine.started} == (started or {"admin"})
+
+
+def test_one_keeper_answers_only_for_the_projects_of_its_service(engine):
+    for name, keeper in (("wiki", "shop"), ("other", "")):
+        replace(HERE, name=name, keeper=keeper).save()
+    sent = []
+    for name in ("wiki", "other", "../shop"):
+        asking = SimpleNamespace(identify=lambda _: "n1", receive=lambda each=name: {"project": each})
+        asking.send = lambda **message: sent.append(next(iter(message)))
+        Exchange(HERE).serve(asking)
+    assert sent == ["wanted", "refused", "refused"]
+
+
+def test_a_record_of_0_6_opens(engine):
+    old = {"invocation": {"name": "shop", "folder": "/srv/shop", "files": [], "env_files": []}, "node": "1"}
+    old |= {"images": {"web": ["shop", image_id(1)]}, "seen": {}, "owners": {}, "chosen": ["web"], "accepted": []}
+    (facts.HOME / "shop/record.json").write_text(json.dumps(old))
+    engine.config["volumes"]["outer"] = {"name": "outer", "external": True}
+    engine.config["services"]["web"]["volumes"] = [{"type": "volume", "source": "outer", "target": "/outer"}]
+    starting.start(HERE, Peer(engine, 1))
+    assert engine.started == [("web", 1)]
 
 
 def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_compose(engine, monkeypatch, tmp_path):
@@ -497,8 +644,8 @@ def test_files_that_compose_cannot_read_are_told_and_an_idle_project_starts_no_c
 @pytest.mark.parametrize(
     ("service", "is_still_written", "is_missed"),
     [
-        ({}, True, True),
-        ({}, False, False),
+        ({"restart": "always"}, True, True),
+        ({"restart": "always"}, False, False),
         ({"profiles": ["tools"], "restart": "always"}, True, False),
     ],
 )
@@ -508,12 +655,12 @@ def test_a_service_that_a_person_has_removed_is_neither_missed_nor_started_again
     engine.pull("shop", 1)
     engine.config["services"]["admin"] = {"image": "shop", **service}
     arrive(1, node="2")
-    keeper, watch = Keeper(HERE, Peer(engine)), Watch(0)
+    keeper, watch = Keeper(HERE, Peer(engine)), ProjectWatch()
 
     def monitor(now_s):
         keeper.do_round(now_s)
-        watch.expect_only(kept_services.read(facts.name_unit("shop")))
-        return watch.judge([Container.of("docker", each) for each in engine.containers.values()], (), now_s).fault
+        found = [Container.of("docker", each) for each in engine.containers.values()]
+        return watch.judge(found, duties.read(facts.name_unit("shop")), now_s).troubles
 
     engine.create("web", "shop")
     admin = engine.create("admin", "shop")
@@ -521,7 +668,7 @@ def test_a_service_that_a_person_has_removed_is_neither_missed_nor_started_again
     del engine.containers[admin["Id"]]
     if not is_still_written:
         del engine.config["services"]["admin"]
-    assert (monitor(1), bool(monitor(1 + REPLACE_S))) == ("", is_missed)
+    assert (monitor(1), bool(monitor(1 + REPLACE_S))) == ({}, is_missed)
     starting.start(HERE, Peer(engine))
     assert (("admin", 1) in engine.started) == is_missed
 

@@ -4,18 +4,22 @@ from dataclasses import asdict, replace
 
 import pytest
 import test_protect_data as model
+from lxml import etree
 from test_protect_data import FAULTS, UNPROTECT, _without_machines, crm, with_fault  # noqa: F401 - a fixture
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.services.compose.facts import Host, Order, Survey
+from agents.services.compose.facts import Host, Neighbour, Order, Survey
 from agents.services.units.facts import Address, Machine, Unit
 from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.api.client import Client
 from crm.console.forms import entries
+from crm.workflows.protect.compose import members
 from crm.workflows.protect.data import resources
 from crm.workflows.protect.folders.resources import mirror_of
+from crm.workflows.protect.request import ProtectRequest
 from crm.workflows.protect.service import Phase
+from crm.workflows.wizards.recipes import WizardError
 
 PROTECT = "--force protect --compose /srv/shop"
 UNIT, ROWS = "compose-project-shop.service", "/var/lib/docker/volumes/shop_rows/_data"
@@ -113,6 +117,50 @@ def test_a_refusal_changes_nothing(monkeypatch, capsys, node, answer, more, word
     cluster.answers[node] = answer
     assert crm(f"{PROTECT} {more}") and not cluster.changes
     assert words in " ".join(capsys.readouterr().err.split())
+
+
+HOST = [
+    Neighbour("alone", "/srv/alone"),
+    Neighbour("notes", "/srv/notes", ["proxy"], ["backup"]),
+    Neighbour("proxy", "/srv/proxy", ["notes", "wiki"], rank=1),
+    Neighbour("wiki", "/srv/wiki", ["proxy"]),
+]
+
+
+def choose(asked, name="", **present):
+    primitive = '<primitive id="{0}-unit" class="systemd" type="compose-project-{0}"/>'.format
+    groups = "".join(
+        f'<group id="{key}">{"".join(map(primitive, each.split()))}</group>' for key, each in present.items()
+    )
+    cib = etree.fromstring(f"<cib><configuration><resources>{groups}</resources></configuration></cib>")
+    return members.choose(
+        cib, ProtectRequest(("compose",), name=name), [each for each in HOST if each.name in asked.split()], HOST
+    )
+
+
+@pytest.mark.parametrize(
+    ("asked", "given", "name", "projects"),
+    [
+        ("notes", {}, "notes", "notes wiki proxy"),
+        ("alone notes proxy wiki", {}, "docker", "alone notes wiki proxy"),
+        ("alone", {"web": "notes proxy"}, "alone", "alone"),
+        ("alone", {"web": "notes proxy", "name": "web"}, "web", "notes alone proxy"),
+        ("wiki", {"web": "notes proxy"}, "web", "notes wiki proxy"),
+        ("proxy", {"web": "notes proxy"}, "web", "notes proxy"),
+    ],
+)
+def test_tied_projects_are_one_service_whose_proxy_starts_last(asked, given, name, projects):
+    found = choose(asked, **given)
+    assert (found.name, found.units) == (name, tuple(f"compose-project-{each}.service" for each in projects.split()))
+
+
+def test_what_shares_a_network_and_stays_is_named_and_two_services_are_not_joined():
+    assert list(choose("notes", a="notes", b="proxy").list_left_out()) == [
+        "notes shares a network or a folder with the project proxy and backup, which will not follow"
+    ]
+    with pytest.raises(WizardError) as refused:
+        choose("proxy", a="notes", b="wiki")
+    assert "the services a and b each have" in refused.value.problems[0]
 
 
 def without_drbd(monkeypatch, **stock):

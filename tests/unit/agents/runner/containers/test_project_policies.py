@@ -1,0 +1,123 @@
+"""Each restart policy of a protected Compose project means what it means in Docker."""
+
+import random
+from dataclasses import replace
+
+import pytest
+
+from agents.runner.containers import env_files
+from agents.runner.containers.duties import Duty
+from agents.runner.containers.engine import Container
+from agents.runner.repair.containers import REPLACE_S, RESTART_S, Watch
+from agents.runner.repair.projects import JOB_S, ProjectWatch
+
+APP = Container("docker", "1", "shop-app-1", running=True, started_s=100, service="app")
+
+
+def play(duty, exit_code, runs_s=5, app=APP):
+    """Let a container end after each start, for ten minutes. Return its restarts, and the last outcome."""
+    watch, starts = ProjectWatch(), 0
+    for now_s in range(100, 700, 2):
+        if app.running and now_s >= app.started_s + runs_s:
+            app = replace(app, running=False, exit_code=exit_code, ended_s=now_s)
+        if (outcome := watch.judge([app], {"app": duty}, now_s)).fault:
+            break
+        if outcome.to_start:
+            app, starts = replace(app, running=True, started_s=now_s), starts + 1
+    return starts, outcome
+
+
+@pytest.mark.parametrize("is_needed", [False, True])
+@pytest.mark.parametrize(("policy", "starts"), [("no", 0), ("on-failure", 0), ("always", 9), ("unless-stopped", 9)])
+def test_a_success_is_no_crash(policy, starts, is_needed):
+    count, outcome = play(Duty(policy, 0, is_needed), 0, runs_s=60)
+    assert (count, outcome.fault, outcome.troubles) == (starts, "", {})
+
+
+@pytest.mark.parametrize(
+    ("duty", "starts", "words"),
+    [
+        (Duty("no"), range(1), "leaves it down"),
+        (Duty("on-failure", 4), [4], "leaves it down"),
+        (Duty("always"), range(8, 20), "3 times"),
+    ],
+)
+def test_a_side_container_that_fails_is_only_a_finding(duty, starts, words):
+    count, outcome = play(duty, 1)
+    assert count in starts and not outcome.fault and words in outcome.troubles[APP.name]
+
+
+def test_a_needed_container_fails_the_project_at_its_third_crash():
+    count, outcome = play(Duty("always", 0, True), 1)
+    assert count == 2 and "has ended 3 times" in outcome.fault
+
+
+@pytest.mark.parametrize("ended", [{"ports": (("", 80),)}, {"ended_s": 101 + JOB_S}])
+def test_a_server_that_its_policy_leaves_down_is_a_finding(ended):
+    outcome = ProjectWatch().judge([replace(APP, running=False, **ended)], {"app": Duty("on-failure", 0, True)}, 0)
+    assert "exit code 0" in outcome.troubles[APP.name] and not (outcome.fault or outcome.to_start)
+
+
+def test_what_a_person_has_stopped_stays_down_until_its_next_run():
+    watch, asked, ended = ProjectWatch(), {"app": Duty("always", 0, True)}, replace(APP, running=False)
+    (unexplained,) = watch.list_unexplained([ended], asked)
+    watch.note_stop(unexplained)
+    watch.judge([ended], asked, 0)
+    outcome = watch.judge([ended], asked, RESTART_S)
+    assert "stopped by hand" in outcome.troubles[APP.name] and not (outcome.fault or outcome.to_start)
+    later = replace(ended, started_s=200)
+    watch.judge([later], asked, 10)
+    assert watch.judge([later], asked, 10 + RESTART_S).to_start == [later]
+
+
+@pytest.mark.parametrize(
+    ("duty", "fails", "is_told"),
+    [(Duty("always", 0, True), True, False), (Duty("always"), False, True), (Duty("on-failure"), False, False)],
+)
+def test_a_removed_container_is_missed_unless_it_was_a_job(duty, fails, is_told):
+    watch = ProjectWatch()
+    assert not watch.judge([], {"app": duty}, 0).fault
+    outcome = watch.judge([], {"app": duty}, REPLACE_S)
+    assert (bool(outcome.fault), bool(outcome.troubles)) == (fails, is_told)
+
+
+@pytest.mark.parametrize("is_needed", [False, True])
+def test_only_a_needed_container_that_turns_unhealthy_fails_the_project(is_needed):
+    watch, asked = ProjectWatch(), {"app": Duty("always", 0, is_needed)}
+    watch.judge([replace(APP, health="healthy")], asked, 0)
+    assert bool(watch.judge([replace(APP, health="unhealthy")], asked, 1).fault) == is_needed
+
+
+@pytest.mark.parametrize(("on_failure", "starts"), [((), 5), ((APP.name,), 0)])
+def test_in_a_unit_of_a_person_a_success_is_no_crash_either(on_failure, starts):
+    watch, db, verdicts = Watch(100), replace(APP, id="2", name="db"), []
+    for now_s in range(0, 50, 10):
+        for app, later_s in ((APP, 0), (replace(APP, running=False), 1), (replace(APP, running=False), 1 + RESTART_S)):
+            verdicts.append(watch.judge([db, app], [APP.name], now_s + later_s, on_failure))
+    assert sum(len(each.to_start) for each in verdicts) == starts and not any(each.fault for each in verdicts)
+
+
+@pytest.mark.parametrize(
+    ("text", "value"),
+    [
+        ("NAME=shop # do not change", "shop"),
+        ("NAME=shop#1", "shop#1"),
+        ('export NAME = "shop # 1" # a "comment"', "shop # 1"),
+        ("NAME: shop", "shop"),
+        ("A=sh\nNAME=${A}op", "shop"),
+        ("A=sh\nNAME='${A}op'", "${A}op"),
+        ("NAME=${UNSET:-${OUTER}}", "outer"),
+        ("NAME=shop\nKEY='first\nNAME=other\n'\n# NAME=old", "shop"),
+    ],
+)
+def test_a_file_of_variables_is_read_as_compose_reads_it(text, value):
+    assert env_files.read(text, {"OUTER": "outer"})["NAME"] == value
+
+
+def test_no_other_line_changes_a_variable():
+    chance = random.Random(1)
+    for _ in range(500):
+        noise = ("".join(chance.choices("ab #=:${}-\\ NAME", k=chance.randrange(12))) for _ in range(4))
+        lines = [*(f"{chance.choice(['#', 'A=', 'B: x'])}{each}" for each in noise), "NAME=shop"]
+        chance.shuffle(lines)
+        assert env_files.read("\n".join(lines), {})["NAME"] == "shop"
