@@ -307,7 +307,7 @@ class _Findings:
             self._add_volume(name, {"name": mount["Name"], "external": True})
         passed = _list_passed(self._config["services"][name], container)
         if name in self._judgement.differing or passed:
-            unset = ", ".join([*passed, *self._judgement.unset][:MAX_NAMED])
+            unset = ", ".join(list(dict.fromkeys((*passed, *self._judgement.unset)))[:MAX_NAMED])
             advice = f"If your shell has set {unset}, put that into .env. " if unset else ""
             self.problems.append(f"{name} differs from its files. {advice}To apply the files:  docker compose up -d")
 

@@ -175,7 +175,8 @@ def _list_projects(root: str) -> list[Neighbour]:
 def _find_name(folder: str, projects: Sequence[Neighbour]) -> str:
     """Return the project that Compose has started from a folder, or that the cluster has for it."""
     real = os.path.realpath(folder)
-    names = {each.name for each in (*projects, *Settings.load_all()) if os.path.realpath(each.folder) == real}
+    names = {each.name for each in projects if each.folder == real}
+    names |= {each.name for each in Settings.load_all() if os.path.realpath(each.folder) == real}
     if len(names) > 1:
         raise StepError(f"{folder} has the projects {' and '.join(sorted(names))}; expected one in each folder")
     return Order(names.pop()).name if names else ""

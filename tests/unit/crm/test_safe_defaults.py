@@ -184,7 +184,7 @@ def with_store(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
     return compose.without_drbd(monkeypatch, stores=["/srv/shop/shop.db"])
 
 
-def with_anonymous_volume(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
+def with_layer_of_a_project(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
     cluster = compose.Cluster(monkeypatch)
     cluster.answers["n2"] = replace(compose.RUNNING, private=["shop-db-1:/var/lib/db"])
     return cluster
@@ -274,7 +274,7 @@ LEFT_BEHIND = (
     Refuses("state-left-behind", CONTAINER, Podman),
     Refuses("state-left-behind", "protect --container wiki", with_data_in_a_layer),
     Refuses("state-left-behind", "protect --vm mail", Libvirt),
-    Refuses("state-left-behind", "protect --compose /srv/shop", with_anonymous_volume),
+    Refuses("state-left-behind", "protect --compose /srv/shop", with_layer_of_a_project),
 )
 VERDICTS = {
     Kind.TWO_WRITERS: TWICE,

@@ -1,5 +1,6 @@
 """The parts of `agents.storage.drbd` that need no DRBD: settings, ids, copies, jobs and the way back."""
 
+import json
 import os
 import random
 import struct
@@ -7,6 +8,7 @@ import subprocess
 import sys
 import threading
 from dataclasses import replace
+from pathlib import Path
 
 import pytest
 
@@ -240,6 +242,35 @@ def test_what_lies_at_a_place_is_kept_and_the_copy_takes_it_once(tmp_path):
     (kept,) = tmp_path.glob("data.before-vigil.*")
     assert ((folder / "file").read_text(), (kept / "file").read_text()) == (copy.name, "data")
     assert content.kept_beside([str(folder)]) == [str(kept)]
+
+
+def test_a_volume_does_without_a_folder_only_after_its_copy_and_a_mount_that_omits_it(tmp_path, monkeypatch):
+    kept, gone = "/srv/shop", str(tmp_path / "wiki")
+    monkeypatch.setattr(content, "enter", content.root_of)
+    for each in (
+        content.stored("shop", kept),
+        content.stored("shop", gone),
+        copy := Path(f"{gone}.from-vigil.0123abcd"),
+    ):
+        each.mkdir(parents=True)
+    (content.root_of("shop") / content.SEAL).write_text(json.dumps({"folders": {kept: 1, gone: 1}}))
+    records.save(Record(VOLUME))
+    content.mark_used("shop", [kept, gone])
+    with pytest.raises(StepError, match="no complete copy"):
+        content.let_go(Order("shop", [gone]))
+    content.forget_omitted("shop", [kept])
+    records.save(Record(VOLUME, returned={gone: copy.stat().st_ino}))
+    content.let_go(Order("shop", [gone]))
+    content.forget_omitted("shop", [kept, gone])
+    assert content.used_folders("shop") == {kept, gone}
+    content.forget_omitted("shop", [kept])
+    content.put_back_some(Order("shop"))
+    assert content.used_folders("shop") == content.seal_of("shop")["folders"].keys() == {kept}
+    assert [each.exists() for each in (Path(gone), content.stored("shop", kept), content.stored("shop", gone))] == [
+        True,
+        True,
+        False,
+    ]
 
 
 def test_an_empty_folder_does_not_pass_for_a_lost_copy(tmp_path):
