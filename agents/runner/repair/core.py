@@ -38,6 +38,8 @@ class _Cared:
     """The beginning of the unit's run to which `watch` belongs."""
     watch: containers.Watch | None = None
     project: projects.ProjectWatch = field(default_factory=projects.ProjectWatch)
+    troubled: set[str] = field(default_factory=set)
+    """The containers and services of that project which have a finding."""
     timer: asyncio.TimerHandle | None = None
 
 
@@ -189,12 +191,12 @@ async def _judge_project(
         if await engines.was_stopped(each):
             cared.project.note_stop(each)
     outcome = cared.project.judge(found, asked, time.monotonic())
-    standing = {key.removeprefix(_TROUBLE) for key in cared.duty.standing if key.startswith(_TROUBLE)}
     remedy = "see its log. After the repair, type in the project's folder", "docker compose up -d"
-    for name in sorted(standing | outcome.troubles.keys()):
-        text = outcome.troubles.get(name)
-        trouble = HostProblem(Unmet.PART_DOWN, text, *remedy, item=name) if text else None
-        cared.duty.report(_TROUBLE + name, trouble, f"{name} is no longer missed")
+    for name in sorted(cared.troubled - outcome.troubles.keys()):
+        cared.duty.report(_TROUBLE + name, None, f"{name} is no longer missed")
+    for name, cause in outcome.troubles.items():
+        cared.duty.report(_TROUBLE + name, HostProblem(Unmet.PART_DOWN, cause, *remedy, item=name))
+    cared.troubled = set(outcome.troubles)
     return containers.Verdict(outcome.fault, tuple(outcome.to_start), outcome.is_in_doubt)
 
 
