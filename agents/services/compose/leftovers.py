@@ -81,6 +81,7 @@ def _is_data(container: Container, file: str, is_added: bool) -> bool:
         changed_s = datetime.fromisoformat(found["mtime"]).timestamp()
         # A file that was copied or unpacked into the container may have kept an old time.
         is_new = layers.has_data(container, file, changed_s) or (is_added and changed_s < container.created_s)
+        is_new = is_new or layers.is_at_top(file)  # A start may have made it, but that is only a guess.
         return bool(found["size"]) and not found["mode"] & _NO_PLAIN_FILE and is_new
     return False
 

@@ -22,7 +22,7 @@ from agents.services.units.writes.places import widest_first
 MAX_ENTRIES, MAX_PLACES = 2000, 10
 """These hold for each layer, and for each container. The upper entries come first."""
 STARTUP_S: Final = 30
-"""An entry point makes settings in /etc from the container's variables, and does that again on another node."""
+"""An entry point makes settings in /etc or directly in /, and does that again on another node. So does Compose."""
 LINKS = Path("/run/vigil-layers")
 _ROOT_OVERLAY: Final = re.compile(r"(?m)^(?:\S+ ){4}/ .* - overlay .*[ ,]upperdir=([^,\s]+)")
 _NO_DATA: Final = re.compile(r"/(run|dev|proc|sys)(/|$)|.*/\.\w+_history$")
@@ -67,7 +67,11 @@ def _place_of(file: str) -> str:
 def has_data(container: Container, file: str, changed_s: float) -> bool:
     """Judge a file by its time. One of the image keeps that if only its owner is changed."""
     is_early = any(0 <= changed_s - each < STARTUP_S for each in (container.created_s, container.started_s))
-    return changed_s >= container.created_s and not (is_early and file.startswith("/etc/"))
+    return changed_s >= container.created_s and not (is_early and (file.startswith("/etc/") or is_at_top(file)))
+
+
+def is_at_top(file: str) -> bool:
+    return os.path.dirname(file) == "/"
 
 
 def _files(top: str, inside: str) -> Iterator[tuple[str, float]]:
