@@ -59,7 +59,7 @@ _ROWS = {
     "databases recipes simulations storage": "crm/workflows/wizards",
     "databases recipes simulations": "docs/recipes",
     "databases folders": "agents/keeper",
-    "folders applications": "agents/storage/mirror",
+    "folders applications": "agents/storage/mirror agents/storage/moments",
     "hosting": "agents/services/guests",
     "providers": "agents/providers agents/network/cloud crm/shell/lab/provider docs/recipes/hetzner.md docs/recipes/aws.md",
     "labs contracts applications hosting storage": "agents/runner/containers agents/runner/repair",

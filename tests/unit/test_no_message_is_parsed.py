@@ -49,6 +49,7 @@ OTHER_PROGRAMS = (
 )
 """Files that read what other programs say. An exit reason is all that OCF lets any agent tell."""
 NO_MESSAGES = (
+    "agents/storage/moments/sqlite_reader.py has_wal",
     *(
         "agents/databases/postgresql/settings.py",
         "crm/shell/cluster/service.py register",

@@ -131,6 +131,7 @@ def test_one_module_does_this_for_all(pattern, packages, home):
 
 
 OWN_DEADLINES = {
+    "agents.storage.moments.pause": "Its limit begins when the first thread has stopped.",
     "agents.common.process.waiting": "It is the one loop.",
     "agents.sdk.contract": "It runs in Python 3.9, with few modules.",
     "agents.sdk.daemon": "Likewise.",

@@ -17,10 +17,10 @@ def names(path: str, *, follow: bool = False) -> list[str]:
     return sorted(each for each in os.listxattr(path, follow_symlinks=follow) if not each.startswith(_SECOND_ACL))
 
 
-def read(path: str) -> dict[str, bytes]:
-    """Return the portable attributes with their values. A symbolic link is not followed."""
+def read(path: str, *, follow: bool = False) -> dict[str, bytes]:
+    """Return the portable attributes with their values."""
     try:
-        return {name: os.getxattr(path, name, follow_symlinks=False) for name in names(path)}
+        return {name: os.getxattr(path, name, follow_symlinks=follow) for name in names(path, follow=follow)}
     except OSError as error:
         if error.errno in (errno.ENOTSUP, errno.ENODATA):
             return {}
