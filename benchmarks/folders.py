@@ -6,6 +6,8 @@ TLS on loopback. lsyncd has `delay = 1` and a local target. CPU time is that of 
 With --moves, measure instead what the number of files adds to a planned move, beside `rsync -an` over the same tree.
 A move is the last check, the last transfer, and the beginning of the new term. Before each one, a file is changed
 through a hard link outside the folder, which the kernel does not report.
+
+With --memory, measure the largest memory of both ends during a first copy.
 """
 
 import argparse
@@ -52,6 +54,8 @@ class Pair:
         for number in range(files):
             (folder := source.shop / str(number // PER_FOLDER)).mkdir(exist_ok=True)
             (folder / str(number)).write_text(str(number))
+        source.crash()  # A keeper finds the files at its start.
+        source.boot()
         self.files, self.copies, self._terms = files, [spare.shop], 1
         if lsyncd:
             (place / "lsyncd.conf").write_text(LSYNCD.format(source.shop, place / "lsyncd"))
@@ -110,12 +114,23 @@ def compare_moves(sizes: list[int], moves: int) -> None:
         print(f"{files} files add {added_s:.2f} s; rsync -an takes {dry_s:.2f} s; ratio {added_s / dry_s:.2f}")
 
 
+def measure_memory(sizes: list[int]) -> None:
+    for files in sizes:
+        with ExitStack() as stack:
+            source, spare = (node.do("peak_mib") for node in Pair(stack, files, lsyncd=False).nodes)
+        print(f"{files} files: source {source:.0f} MiB, spare {spare:.0f} MiB")
+
+
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("--files", type=int, nargs="+", default=[1000, 100_000])
     parser.add_argument("--changes", type=int, default=20)
     parser.add_argument("--moves", type=int, default=0)
+    parser.add_argument("--memory", action="store_true")
     options = parser.parse_args()
+    if options.memory:
+        measure_memory(options.files)
+        return
     if options.moves:
         compare_moves(options.files, options.moves)
         return

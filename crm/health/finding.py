@@ -69,6 +69,8 @@ class Finding:
     """How a person has accepted it. It is then only a notice."""
     explained_by: str = ""
     """The id of the finding that has caused it."""
+    other_names: str = ""
+    """Further words by which a person can name it, one on a line, such as the files that it is about."""
 
     def __post_init__(self) -> None:
         # Agents pass on what applications write. All outputs begin here.

@@ -123,7 +123,7 @@ class Role:
 class Source(Role):
     def __init__(self, machine, members):
         super().__init__(machine)
-        self.members, self.final, self.links = members, False, []
+        self.members, self.final, self.links, self.moment_problem = members, False, [], ""
         self.began_s, self.spares = self.world.now_s, {}
 
     def standing(self, node):
@@ -135,7 +135,7 @@ class Source(Role):
 
 
 class Spare(Role):
-    as_of = complete_at = error = None
+    as_of = complete_at = error = first_copy = None
     is_full = cannot_write = lacks_store = False
     flaw, withheld_roots, lacking = "", (), ()
 

@@ -15,7 +15,9 @@ OUTDATED_S: Final = 30
 """Age at which a spare's report of its lag proves nothing. A resting keeper renews it every 20 s."""
 MAX_LAG_S: Final = 60
 """Default of the lag beyond which a spare does not serve unasked."""
-STORE_RISK: Final = "A planned move keeps it whole, but after a crash its copy can be old or corrupt"
+STORE_RISK: Final = (
+    f"A crash loses the last writes: usually those of a few seconds, and at most those of max_lag ({MAX_LAG_S} s)"
+)
 STORE_GUIDE: Final = "crm help guide/where-data-belong"
 
 SCORE: Final = "master-{}"
@@ -36,6 +38,8 @@ STORES: Final = "{}-stores"
 WARNINGS: Final = (ASIDE, WITHHELD, LACKING, TROUBLE, RELOAD, DIFFERENCES, STORES)
 MOVABLE: Final = "{}-movable"
 """Set if this spare differs from the primary, but has all of its files once the service has stopped."""
+NO_MOMENT: Final = "{}-no-moment"
+"""Set while this primary cannot take a moment of its databases. `TROUBLE` has the cause."""
 SILENT: Final = "{}-silent"
 """The spares that have confirmed nothing to this primary for `FOLLOWS_S`, whatever their own last reports say."""
 LOSS: Final = "{}-loss"
@@ -130,7 +134,7 @@ MEANINGS: Final = {
 
 
 def name_store(path: str) -> str:
-    """Return the item of a store's finding. A journal goes on in a file with the next number, so it is the folder."""
+    """Return the item of the finding that 0.6.0 had for each store. Stored acceptances have it in their ids."""
     return re.sub(r"/\d+(\.log)?$", "", path)
 
 

@@ -36,6 +36,27 @@ def place_in(text: str) -> Place | None:
         return None
 
 
+class FirstCopy(NamedTuple):
+    """How far the first copy of some folders is. `left_s`: -1 while nobody can tell."""
+
+    files: int
+    all_files: int
+    size: int
+    whole_size: int
+    left_s: int
+
+    def text(self) -> str:
+        return "_".join(map(str, self))
+
+
+def first_copy_in(text: str) -> FirstCopy | None:
+    """Return what `FirstCopy.text` has written; None for any other text."""
+    try:
+        return FirstCopy(*map(int, text.split("_")[: len(FirstCopy._fields)]))
+    except TypeError, ValueError:
+        return None
+
+
 class ReplicationLag(NamedTuple):
     """State of one database at the time `at_s`, in epoch seconds.
 
@@ -60,6 +81,10 @@ class ReplicationLag(NamedTuple):
     fork: int | None = None
     applied: str = ""
     """The `Place` up to which a standby has applied the changes. It is also known without a connection."""
+    first_copy: str = ""
+    """The `FirstCopy` of a spare of folders, until it is complete."""
+    moment_s: int | None = None
+    """The lag of the embedded databases in these folders. An open log makes `lag_s` longer, but not this one."""
 
     @property
     def position(self) -> tuple[int, int]:
@@ -96,6 +121,8 @@ def parse(text: str) -> ReplicationLag | None:
             fields.get("former", ""),
             int(fields["fork"]) if "fork" in fields else None,
             fields.get("applied", ""),
+            fields.get("first_copy", ""),
+            int(fields["moment_s"]) if "moment_s" in fields else None,
         )
     except KeyError, ValueError:
         return None

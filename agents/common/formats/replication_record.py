@@ -55,7 +55,7 @@ class ReplicationRecord(NamedTuple):
     `database`: the identifier of the database. `era` grows when data are adopted or taken over, and `serial` with each
     other change. `primary` was promoted last. `standbys` have every acknowledged write if `synchronous`, and otherwise
     are within the limit of the lag. `slack`: so many of the standbys may lack the last writes, and nobody knows which.
-    `open_store`: the primary of a mirror writes an embedded database, and has not been demoted since.
+    `open_store`: the primary of a mirror writes an embedded database of which one of the standbys has no moment.
     """
 
     database: str

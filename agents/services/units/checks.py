@@ -4,6 +4,7 @@ import os
 import shutil
 import time
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import replace
 from functools import cache, partial
 from typing import Any, Final
@@ -120,7 +121,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
         obstacles=(*result.obstacles, *named, *_without_right(state, followed)),
         written=[*written, *found.in_containers],
         chosen=chosen,
-        has_drbd=shutil.which("drbdadm", path=config_test.SEARCHED) is not None,
+        has_drbd=_has_drbd(),
         contents=_contents(notes, places, check.given.get("round_s", 0)),
     )
 
@@ -288,3 +289,12 @@ def _belongs(check: Check, listener: sockets.Listener) -> bool:
     return any(marks.intersection(each.split("\0")) for each in listener.read("environ")) or any(
         each.strip() in check.given["programs"] for each in listener.read("comm")
     )
+
+
+def _has_drbd() -> bool:
+    """Return whether a volume is possible. A container can have the tools, but it has no modules."""
+    if shutil.which("drbdadm", path=config_test.SEARCHED) is None:
+        return False
+    with suppress(OSError), open(f"/lib/modules/{os.uname().release}/modules.dep", "rb") as modules:
+        return os.path.exists("/proc/drbd") or b"/drbd.ko" in modules.read()
+    return os.path.exists("/proc/drbd")

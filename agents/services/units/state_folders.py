@@ -34,6 +34,7 @@ from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.replaced_programs import processes_in
 from agents.checks.settings import digest_of
 from agents.common.linux import presence
+from agents.common.linux.open_files import open_files
 from agents.services.units import dispensable, neighbours
 from agents.services.units.facts import Place, is_cron_unit
 from agents.services.units.rights import Rights, account_of, has_person, name_of
@@ -537,7 +538,7 @@ class State:
     def _open(self) -> dict[str, int]:
         """The files that the processes have open for writing, each with the user of one such process."""
         found = {}
-        for link, path in embedded_databases.open_files(self._pids):
+        for link, path in open_files(self._pids):
             if link.endswith(("/fd/1", "/fd/2")):
                 self._output.add(path)
             elif path.startswith("/") and path not in found and self._is_data_file(path):

@@ -15,12 +15,13 @@ puts files into a place beside the folder. The spare renames those that nobody h
 | `source`, `spare`, `fetching` | the two ends of a connection |
 | `peers`, `merging` | the spares complete each other when the source has failed |
 | `renames`, `failed_files`, `external_links` | content with a new name, files that fail, and data behind links |
-| `embedded_databases`, `database_watch` | recognise stores: open files that are rewritten or appended to |
+| `embedded_databases` | recognises stores: open files that are rewritten or appended to |
+| `databases/` | carries all stores as they were at one instant |
 | `scratch_files` | recognises logs, locks and temporary files |
 | `transfer/` | TLS, and rsync and sparse files inside it |
-| `file_writer`, `trash` | change the files of a spare, and keep those that nobody else has |
+| `file_writer`, `keeping`, `trash` | change the files of a spare, and keep those that nobody else has |
 | `log_rotations`, `clock_jumps` | logs that a spare has rotated, and the clock of the bin |
-| `kept_files`, `restoring`, `files_step` | list, discard and restore the kept files, for `crm files` |
+| `kept_files`, `restoring`, `files_step` | list, discard and restore kept files, for `crm files` |
 | `agent` | the parameters and the OCF actions |
 | `keeper`, `cluster`, `service` | the background process, its view of the cluster, and of the application |
 | `lookout` | what a resting keeper watches |

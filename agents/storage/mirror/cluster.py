@@ -81,6 +81,7 @@ class Members(Cluster):
         for each in (
             *mirror_attributes.WARNINGS,
             mirror_attributes.MOVABLE,
+            mirror_attributes.NO_MOMENT,
             mirror_attributes.SILENT,
             mirror_attributes.LOSS,
             mirror_attributes.SCORE,

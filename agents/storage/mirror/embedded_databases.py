@@ -1,6 +1,6 @@
 """Recognises stores: files that an application keeps open for its data. `database_watch` does so all the time.
 
-A store needs a copy of one moment, and the mirror carries files one by one, and open ones late.
+A store needs a copy of one moment (`moment_source`), while other files travel one by one, and open ones late.
 Its use gives it away, whatever its format:
 
 | file | is open for | its former bytes |
@@ -19,13 +19,15 @@ import time
 import zlib
 from bisect import bisect_left
 from collections import Counter
-from collections.abc import Callable, Collection, Iterable, Iterator
+from collections.abc import Callable, Collection, Iterable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from agents.common.linux.open_files import inode_of, open_files
 from agents.storage.mirror import scratch_files, tree
 from agents.storage.mirror.tree import Entry
+from agents.storage.moments import places
 
 MAX_STORES: Final = 100
 """So many stores of one service are named."""
@@ -40,10 +42,13 @@ RECORD_BYTES: Final = 64 << 10
 BLANK_BYTES: Final = 8
 """A file of some blocks with no more data than this is blank, like Prometheus's table of running queries."""
 _SQLITE: Final = b"SQLite format 3\0"
-_FORMATS: Final = (
+_OF_ONE_FILE: Final = (
     (0, _SQLITE),
     (0, b"TDB file\n"),
     (16, bytes.fromhex("dec0efbe")),  # LMDB
+)
+_FORMATS: Final = (
+    *_OF_ONE_FILE,
     (16, bytes.fromhex("edda0ced")),  # Bolt
     (0, b"MANIFEST-"),  # the file CURRENT of LevelDB and RocksDB
 )
@@ -111,6 +116,18 @@ def can_tear(name: str) -> bool:
     if _is_expendable(name):
         return False
     return has_format(name) or bool(_NOT_IN_TEXT.search(_head(name, TEXT_BYTES).rstrip(b"\0")))
+
+
+def place_of(store: str) -> str:
+    """Return where the files of a store are, as a place of `agents.storage.moments`; "" for a cache.
+
+    Nothing tells which files belong to an index or to an unknown format, so all files of its folder count.
+    """
+    if _is_expendable(store):
+        return ""
+    head = _head(store)
+    is_alone = any(head.startswith(mark, offset) for offset, mark in _OF_ONE_FILE) or not can_tear(store)
+    return store if is_alone else places.whole_folder(store)
 
 
 def _is_expendable(name: str) -> bool:
@@ -232,20 +249,6 @@ def _unusual_first(names: Iterable[str]) -> list[str]:
     return sorted(shapes, key=lambda name: (counts[shapes[name]], name))
 
 
-def open_files(pids: Iterable[str] | None = None) -> Iterator[tuple[str, str]]:
-    """Yield each link in /proc that leads to an open or a writably mapped file, and the path in its process's view."""
-    for pid in filter(str.isdecimal, os.listdir("/proc")) if pids is None else pids:
-        with suppress(OSError):
-            links = [f"/proc/{pid}/fd/{each}" for each in os.listdir(f"/proc/{pid}/fd")]
-            for line in Path(f"/proc/{pid}/maps").read_bytes().splitlines():
-                if b" rw-s " in line:
-                    start, end = (int(each, 16) for each in line.split()[0].split(b"-"))
-                    links.append(f"/proc/{pid}/map_files/{start:x}-{end:x}")
-            for link in links:
-                with suppress(OSError):
-                    yield link, os.readlink(link)
-
-
 def uses_of(entries: Collection[Entry]) -> dict[str, list[Use]]:
     """Return the writers of some files. A container has other paths, so last name and inode identify a file."""
     names = {(os.path.basename(each.name), each.inode): each.name for each in entries}
@@ -253,9 +256,7 @@ def uses_of(entries: Collection[Entry]) -> dict[str, list[Use]]:
     for link, path in open_files() if names else ():
         if (ending := os.path.basename(path)) in endings:
             with suppress(OSError):
-                # Only root can follow the links of mappings.
-                inode = os.stat(link if "/fd/" in link else f"{link.partition('/map_files/')[0]}/root{path}").st_ino
-                if (name := names.get((ending, inode))) and (use := _use(link)):
+                if (name := names.get((ending, inode_of(link, path)))) and (use := _use(link)):
                     found.setdefault(name, []).append(use)
     return found
 

@@ -1,21 +1,21 @@
-"""Changes the files of a spare. No other module does.
+"""Changes the files of a spare. Only `redo_log` does so, too, for the databases.
 
 A file reaches the disk before it gets its name, and its name before its row in the ledger. A row goes before its file.
 So after a power cut no file is torn, and the ledger lists nothing that is missing.
 
 A version that the source has had goes to the bin, also under another name. Any other is set aside, and stays in its
-place if that fails.
+place if that fails. `keeping` decides which it is.
 """
 
 import errno
 import os
-from collections.abc import Collection, Iterator, Mapping, Sequence
-from contextlib import contextmanager, suppress
+from collections.abc import Collection, Mapping, Sequence
+from contextlib import AbstractContextManager, suppress
 from functools import cached_property
 from typing import Final
 
 from agents.common.linux.syscalls import by_library
-from agents.storage.mirror import local_edits, rules, trash, tree
+from agents.storage.mirror import keeping, local_edits, trash, tree
 from agents.storage.mirror.local_copy import LocalCopy, row_for
 from agents.storage.mirror.rules import Row
 from agents.storage.mirror.scope import Scope, parent_of
@@ -129,6 +129,25 @@ class Placer:
                     copy.mass_deletions.append(mass)
         return causes
 
+    def is_known(self, found: Entry) -> bool:
+        """Return whether the source has had this version of a file."""
+        with tree.reach(found.name) as path:
+            return self._is_known(path, found, self._copy.ledger.row(found.name))
+
+    def keep_database(self, entries: Sequence[Entry], part: str, *, is_folder: bool) -> None:
+        """Keep a copy of all files of a database. Raise OSError if they cannot be set aside."""
+        overruled = part == ASIDE and self._copy.is_overruled(entries[0].name)
+        try:
+            self.shelves.keep_database(entries, part, is_folder=is_folder, overruled=overruled)
+        except OSError:
+            if part == ASIDE:
+                raise
+
+    def keep_deleted(self, found: Entry) -> None:
+        """Give the bin a file that a moment is about to delete."""
+        with tree.reach(found.name) as path:
+            self._keep(path, found, None, DELETED)
+
     def _row(self, entry: Entry, tick: int, origin: str) -> Row:
         seen = self._seen.get(entry.name)
         return row_for(entry, seen.term, seen.tick, origin) if seen else row_for(entry, self._term, tick, origin)
@@ -174,13 +193,11 @@ class Placer:
                 if causes := self.remove(list(tree.walk(Scope((name,))))):
                     raise OSError(min(causes.values()))
             elif old and old.kind != tree.FOLDER:
-                whole = _has_all_of(fresh, old, staged)
-                if whole and old.version == fresh.version:  # It may be locked.
+                is_contained = _has_all_of(fresh, old, staged)
+                if is_contained and old.version == fresh.version:  # It may be locked.
                     flush([name] if old.kind == tree.FILE else [])
                     return old
-                if not whole or old.size <= MAX_GROWN_BYTES:
-                    row = self._copy.ledger.row(name)
-                    self._keep(path, old, row, REPLACED if whole or self._is_known(path, old, row) else ASIDE)
+                self._keep_replaced(path, old, is_contained=is_contained)
             if fresh.kind == tree.FOLDER:
                 _make_like(new, name)
                 set_time(entry)
@@ -190,15 +207,26 @@ class Placer:
             untouched = placed and (placed.kind == tree.FOLDER or placed.version == fresh.version)
             return placed if untouched else None
 
+    def _keep_replaced(self, path: str, old: Entry, *, is_contained: bool) -> None:
+        """`is_contained`: the new version has all of the old one's content."""
+        row = self._copy.ledger.row(old.name)
+        if not is_contained:
+            self._keep(path, old, row, REPLACED if self._is_known(path, old, row) else ASIDE)
+        elif old.size <= MAX_GROWN_BYTES:
+            self._keep(path, old, row, REPLACED)
+
     def _is_known(self, path: str, found: Entry, row: Row | None) -> bool:
         name, former = self._copy.displaced.get(local_edits.identity(found.stamp), (found.name, None))
-        # On a source that has crashed, the new name is the application's work, such as the end of an upload.
-        if former and name != found.name and not self._copy.notes.leading:
-            return rules.is_superseded(former, former.stamp, self._history)
-        # A stamp also changes when a lock is removed, and when another name of the file goes to the bin.
-        excused = found.name in self._failed or os.lstat(path).st_nlink > 1
-        is_equal = row and excused and (row.size, row.mtime) == (found.size, found.mtime_ns / 1e9)
-        return rules.is_superseded(row, row.stamp if row and is_equal else found.stamp, self._history)
+        facts = keeping.Found(
+            found.stamp,
+            found.size,
+            found.mtime_ns / 1e9,
+            row,
+            row_before_rename=former if name != found.name else None,
+            has_failed=found.name in self._failed,
+            names=os.lstat(path).st_nlink,
+        )
+        return keeping.may_go_to_bin(facts, self._history, was_leading=self._copy.notes.leading)
 
     def _keep(self, path: str, found: Entry, row: Row | None, part: str) -> None:
         overruled = part == ASIDE and self._copy.is_overruled(found.name)
@@ -210,15 +238,8 @@ class Placer:
             if part == ASIDE:
                 raise
 
-    @contextmanager
-    def _changing(self, name: str) -> Iterator[str]:
-        """Yield the path of a name. Its folder keeps the time that it has got from the source."""
-        with tree.reach(name) as path:
-            before = os.stat(parent_of(path))
-            yield path
-            if name not in self._copy.scope.roots:
-                with suppress(PermissionError):  # The folder is locked.
-                    os.utime(parent_of(path), ns=(before.st_atime_ns, before.st_mtime_ns))
+    def _changing(self, name: str) -> AbstractContextManager[str]:
+        return tree.changing(name, keeps_time=name not in self._copy.scope.roots)
 
 
 def rename_to_free(old: str, new: str) -> None:

@@ -12,10 +12,11 @@ from typing import Final
 
 from agents.common.foreign_text import printable
 from agents.keeper.clock import Clock
-from agents.storage.mirror import database_watch, trash
+from agents.storage.mirror import trash
 from agents.storage.mirror.agent import Folders
 from agents.storage.mirror.clock_jumps import ClockJumps
 from agents.storage.mirror.cluster import Members
+from agents.storage.mirror.databases import database_watch
 from agents.storage.mirror.local_copy import LocalCopy
 from agents.storage.mirror.peers import Giver, Taker
 from agents.storage.mirror.service import Service

@@ -15,6 +15,7 @@ from agents.checks.problem import HostProblem, Unmet
 from agents.checks.step_program import serve
 from agents.common.foreign_text import escape_path, printable
 from agents.common.linux import presence
+from agents.common.linux.open_files import open_files
 from agents.storage.mirror import embedded_databases, mounts, tree
 from agents.storage.mirror.embedded_databases import MAX_STORES
 from agents.storage.mirror.scope import Scope, is_within, parent_of
@@ -67,7 +68,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
     problems, contents, seen = list(_of_places(scope)), {}, set()
     databases: dict[str, str] = {}
     closed = set[str]()
-    written = {path for _, path in embedded_databases.open_files() if scope.has(path)}
+    written = {path for _, path in open_files() if scope.has(path)}
     for root in scope.roots:
         contents[escape_path(root)] = content = Content()
         deadline = time.monotonic() + LIMIT_S / len(scope.roots)

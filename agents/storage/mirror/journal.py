@@ -23,6 +23,10 @@ GATHER_S: Final = 0.02
 """The kernel joins equal events while nobody reads them."""
 MAX_LEAVING: Final = 1000
 """So many renames wait for their second event. It never comes if a file has left the folders."""
+WISHED: Final = 0
+"""The tick of a wish. Nobody knows when that file has changed."""
+MAX_PENDING: Final = 20_000
+"""A reader with more changes compares everything instead. That limits the memory."""
 _ARRIVES: Final = inotify.CREATE | inotify.MOVED_TO
 _LEAVES: Final = inotify.DELETE | inotify.MOVED_FROM
 _MASK: Final = _ARRIVES | _LEAVES | inotify.MODIFY | inotify.ATTRIB | inotify.CLOSE_WRITE | inotify.EXCLUDE_UNLINKED
@@ -139,7 +143,12 @@ class Journal:
             if origin:
                 change = change._replace(origins=frozenset((origin,)))
             for feed in self._feeds:
-                feed.pending[name] = feed.pending[name].then(change) if name in feed.pending else change
+                if name in feed.pending:
+                    feed.pending[name] = feed.pending[name].then(change)
+                elif len(feed.pending) < MAX_PENDING:
+                    feed.pending[name] = change
+                else:
+                    feed.gap = True
                 feed.news.set()
 
     def drain(self) -> int:

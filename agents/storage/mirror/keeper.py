@@ -124,7 +124,8 @@ class Keeper(Loop):
     def _quiet_role(self, sight: Sight) -> object:
         source, spare = self._source, self._spare
         if source and sight.record and self._end is None:
-            return self._fit(sight, sight.record), self._silent(sight)
+            fit = self._fit(sight, sight.record)
+            return fit, self._is_torn(fit), self._silent(sight), source.moment_problem
         if not spare or spare.as_of is None or spare.error or self._meter.is_awaited:
             return None
         if not sight.reports.get(spare.source, Report()).sending:
@@ -253,6 +254,10 @@ class Keeper(Loop):
         named = record.standbys if record.database == self._copy.scope.digest else ()
         return rules.standbys(named, self._progress(), sight.running, self._given.max_lag, self._end)
 
+    def _is_torn(self, fit: Sequence[str]) -> bool:
+        """Return whether a crash would leave one of these spares with a database that the source never had."""
+        return self._end is None and any(each.is_torn for node, each in self._progress().items() if node in fit)
+
     def _silent(self, sight: Sight) -> list[str]:
         """Return the spares of the record that are silent. The others count as behind anyway."""
         named = sight.record.standbys if sight.record and self._end is None else ()
@@ -261,7 +266,7 @@ class Keeper(Loop):
 
     def _store_standbys(self, sight: Sight, record: ReplicationRecord) -> bool:
         fit, spares = self._fit(sight, record), self._progress()
-        open_store = self._end is None and bool(self._copy.notes.written)
+        open_store = self._is_torn(fit)
         new = record._replace(database=self._copy.scope.digest, standbys=fit, open_store=open_store)
         if new == sight.agreed == sight.view.stored and not sight.view.doubtful:
             return False
@@ -474,6 +479,7 @@ class Keeper(Loop):
         public = {
             mirror_attributes.CONDITION: condition,
             mirror_attributes.MOVABLE: "true" if movable else "",
+            mirror_attributes.NO_MOMENT: "true" if self._source and self._source.moment_problem else "",
             mirror_attributes.SILENT: " ".join(self._silent(sight)),
             mirror_attributes.SCORE: score,
             mirror_attributes.ASIDE: self._machine.aside,
@@ -521,6 +527,8 @@ class Keeper(Loop):
             return f"finds some changes only late: {copy.journal.blind}"
         if self._spare and (lacking := self._spare.lacking):
             return f"cannot copy {failed_files.with_causes(lacking)}"
+        if source and source.moment_problem:
+            return f"cannot take a moment of its databases: {source.moment_problem}"
         if source and source.links:
             return f"does not send the files of {failed_files.listed(source.links)}, because it has become a link"
         return self._spare.flaw if self._spare else self._deaf

@@ -57,6 +57,8 @@ def items(store: Trash, wanted: Selection) -> Iterator[Item]:
         near = [each for each in masses if batch.belongs_to(each)]
         if batch.time_s + (BATCH_S if batch.has_rights else _HOUR_S) > wanted.since_s and (near or not wanted.mass):
             found = (each for top in sorted(tops) or [""] for each in _leaves(batch, top.rstrip("/")))
+            if batch.is_database and any(found):  # One of its files stands for all.
+                found = (each for each in _leaves(batch, ""))
             yield from (each for each in found if not near or any(_is_part(each, mass) for mass in near))
 
 
@@ -82,6 +84,8 @@ def listing(store: Trash, wanted: Selection, offset: int, limit: int) -> dict[st
 def discard(store: Trash, wanted: Selection, before_ns: int) -> dict[str, int]:
     """Delete items for good. Those that have come after `before_ns` stay, because nobody has seen them in a list."""
     found = [each for each in items(store, wanted) if each.entry.ctime_ns <= before_ns]
+    for batch in {each.batch for each in found if each.batch.is_database}:
+        trash.remove(batch)
     for item in found:
         forget(item)
     return _total(found)
@@ -137,6 +141,7 @@ def _row(item: Item) -> dict[str, Any]:
         "place": ASIDE if item.batch.part == ASIDE else "bin",
         "why": "unseen" if item.batch.part == ASIDE else item.batch.part,
         "kind": entry.kind,
+        "database": item.batch.name if item.batch.is_database else "",
         "size": entry.size,
         "owner": f"{entry.owner}:{entry.group}",
         "mode": f"{stat.S_IMODE(int(entry.traits.partition('-')[0], 8)):04o}",

@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from agents.storage.mirror.rules import Moment, Notes, Row
+from agents.storage.mirror.transfer.first_copy import Amount
 
 PAGE: Final = 2000
 _BELOW: Final = "name > ? and name < ?"
@@ -42,6 +43,8 @@ class Ledger:
     def __init__(self, path: Path) -> None:
         self._path, self._lock = path, threading.Lock()
         self._sums: dict[str, int] | None = None
+        self.amount: Amount | None = None
+        """The files and their bytes, from the first `measure` on. Reading it never waits for the disk."""
         path.parent.mkdir(0o700, parents=True, exist_ok=True)
         try:
             self._database = _opened(path)
@@ -105,6 +108,13 @@ class Ledger:
         with self._using() as database:
             return int(database.execute("select count(*) from files").fetchone()[0])
 
+    def measure(self) -> Amount:
+        with self._using() as database:
+            if self.amount is None:
+                files, size = database.execute("select count(mtime), total(size) from files").fetchone()
+                self.amount = Amount(files, int(size))
+            return self.amount
+
     def count_files(self, top: str) -> int:
         """Return the number of files and links below a folder."""
         query = f"select count(mtime) from files where {_BELOW}"
@@ -149,14 +159,17 @@ class Ledger:
         with self._using() as database:
             for name, row in rows:
                 key = os.fsencode(name)
-                if self._sums is not None:
-                    for former in database.execute("select name, stamp, mtime from files where name = ?", (key,)):
-                        self._add(former, -1)
+                if self._sums is not None or self.amount is not None:
+                    query = "select stamp, mtime, size from files where name = ?"
+                    for stamp, mtime, size in database.execute(query, (key,)):
+                        self._add((key, stamp, mtime), -1)
+                        self._count(mtime, size, -1)
                 if row is None:
                     database.execute("delete from files where name = ?", (key,))
                 else:
                     database.execute("replace into files values (?, ?, ?, ?, ?, ?, ?)", (key, *row))
                     self._add((key, row.stamp, row.mtime), 1)
+                    self._count(row.mtime, row.size, 1)
 
     def begin_term(self, term: str, history: Mapping[str, int]) -> None:
         """Note that the files which a history does not cover were there at the beginning of a term."""
@@ -164,6 +177,10 @@ class Ledger:
         values = [value for each in reversed(list(history.items())) for value in each]
         with self._using() as database:
             database.execute(f"update files set term = ?, tick = 0 where tick > {reached}", (term, *values))
+
+    def _count(self, mtime: float | None, size: int, sign: int) -> None:
+        if self.amount is not None and mtime is not None:
+            self.amount = Amount(self.amount.files + sign, self.amount.size + sign * size)
 
     def _add(self, row: tuple[bytes, str, float | None], sign: int) -> None:
         if self._sums is not None:
@@ -178,7 +195,7 @@ class Ledger:
                 yield self._database
         except sqlite3.Error as error:
             with self._lock:
-                self._sums = None  # They may include rows that were rolled back.
+                self._sums = self.amount = None  # They may include rows that were rolled back.
             raise OSError(f"{self._path}: {error}") from None
 
 

@@ -5,18 +5,21 @@ the spare repairs, and which counts against a promotion.
 """
 
 import secrets
+import shutil
 import threading
 from collections import deque
 from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
+from itertools import batched
 from pathlib import Path
 from typing import Any, Final
 
 from agents.common.foreign_text import escape_path
 from agents.common.formats.mirror_attributes import Overruled
 from agents.keeper.clock import Clock
-from agents.storage.mirror import local_edits, mounts, rules, scan, tree
-from agents.storage.mirror.journal import Journal
+from agents.storage.mirror import local_edits, mounts, rules, scan, trash, tree
+from agents.storage.mirror.databases import redo_log
+from agents.storage.mirror.journal import Change, Journal
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.log_rotations import LogRotations
 from agents.storage.mirror.rules import Edit, Evidence, Health, Moment, Row
@@ -35,6 +38,10 @@ START_S: Final = 30.0
 """A new source puts a full comparison off for so long, because that would slow the start of the service down."""
 MAX_DELETED: Final = 20_000
 """A spare remembers so many deletions beyond its position. Another spare may bring the files of older ones back."""
+BATCH: Final = 2000
+"""So many names are compared at once."""
+MAX_NEW_EDITS: Final = 5000
+"""A copy that was never complete remembers so many of its files. It cannot serve unasked, whatever the others are."""
 COARSE_S: Final = 0.02
 """The time of a new file can be so much behind the clock, because the kernel takes it from a coarser one."""
 
@@ -98,6 +105,10 @@ class LocalCopy:
         self.unmounted: list[str] = []
         self._ground: mounts.Ground | None = None
         self._compared, self._ledger_term = 0.0, ""
+        self._has_forgotten = False
+        """`edits` lacks some of the files of a copy that was never complete."""
+        self._unfinished: list[str] | None = None
+        """The shelves with a moment that may be half written. None: they were not searched yet."""
         self._closed = threading.Event()
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
@@ -182,16 +193,12 @@ class LocalCopy:
         """Deal with all changes so far, and return their last tick. Raise OSError."""
         with self.lock:
             self._find_ground()
+            self._finish_moments()
             changes, tick = self.journal.take(self._feed)
-            fully, self._feed.gap = fully or self._feed.gap, False
+            has_to_recall = self._has_forgotten and bool(self.notes.scope)
+            fully, self._feed.gap = fully or self._feed.gap or has_to_recall, False
             try:
-                names = {*changes, *(self.edits if self.term or fully else ())}
-                names.update(*(self.ledger.names(name) for name, each in changes.items() if each.moves_folder))
-                for name in self._differences() if fully else ():
-                    if self.term and name not in names and self.scope.has(name):
-                        self.journal.mark(name)
-                    names.add(name)
-                (self._enter if self.term else self._audit)(names)
+                self._deal_with(changes, fully=fully)
             except OSError:
                 self.journal.put_back(self._feed, changes)
                 self._feed.gap |= fully
@@ -204,6 +211,21 @@ class LocalCopy:
                 self.evidence = local_edits.weigh(self.scope, self.ledger, self.notes, self.edits, self._units)
             return self.journal.tick
 
+    def _deal_with(self, changes: Mapping[str, Change], *, fully: bool) -> None:
+        named = {*changes, *(self.edits if self.term or fully else ())}
+        named.update(*(self.ledger.names(name) for name, each in changes.items() if each.moves_folder))
+        deal = self._enter if self.term else self._audit
+        for names in batched(named, BATCH, strict=False) if named else [()]:
+            deal(names)
+        for names in batched(self._differences() if fully else (), BATCH, strict=False):
+            # The spares of a new source compare everything anyway.
+            for name in filter(self.scope.has, names) if self.term and not self._has_forgotten else ():
+                self.journal.mark(name)
+            deal(names)
+        self._has_forgotten &= not (fully and self.notes.scope)
+        if self.term:
+            self.edits = {}
+
     def received(self, rows: Mapping[str, Row | None]) -> None:
         """Note files that are now as on the source."""
         with self.lock:
@@ -213,6 +235,32 @@ class LocalCopy:
             self.advance(max((self.notes.moment(row) for row in rows.values() if row), default=()))
             for point in [each for each in self._visitors if any(is_within(name, each) for name in rows)]:
                 self._adopt(point)
+
+    def change_moment(self, shelf: str) -> None:
+        """Write the draft of a moment into the databases. Raise OSError; the copy then does not serve."""
+        with self.lock:
+            self._unfinished = [shelf]
+            redo_log.commit(shelf)
+            self._finish_moments()
+
+    def _finish_moments(self) -> None:
+        if self._unfinished is None:
+            self._unfinished = trash.Trash(self.scope, self.home).existing()
+            for shelf in self._unfinished if not self.term else ():
+                shutil.rmtree(f"{shelf}/{trash.TAKEN}", ignore_errors=True)
+        try:
+            for shelf in filter(redo_log.exists, self._unfinished):
+                # An operator may have chosen this copy as it is.
+                if not self.term and (plan := redo_log.replay(shelf, local_edits.booted_s())):
+                    found = {name: tree.look(name) for name in plan.names}
+                    self.received(
+                        {name: e and row_for(e, plan.term, plan.tick, e.version) for name, e in found.items()}
+                    )
+                redo_log.end(shelf)
+        except OSError:
+            self.evidence = Evidence(Health.OLD)
+            raise
+        self._unfinished = []
 
     def _keep(self) -> None:
         is_busy = True
@@ -297,7 +345,7 @@ class LocalCopy:
         self.check_ground()
         return differing
 
-    def _enter(self, names: set[str]) -> None:
+    def _enter(self, names: Sequence[str]) -> None:
         if self._ledger_term != self.term:
             self.ledger.begin_term(self.term, self.notes.history)
             self._ledger_term = self.term
@@ -308,11 +356,10 @@ class LocalCopy:
                 self._adopt(point)
         self.ledger.write((name, entry and row_for(entry, self.term, tick)) for name, entry, _ in differing)
         for name, _, _ in differing:
-            if name not in self.edits:
+            if name not in self.edits and not self._has_forgotten:
                 self._changed(name)
-        self.edits = {}
 
-    def _audit(self, names: set[str]) -> None:
+    def _audit(self, names: Sequence[str]) -> None:
         differing = self._compare(names) if names else []
         if not self.edits:
             self.displaced = {}
@@ -322,5 +369,7 @@ class LocalCopy:
         self.ledger.write((name, None) for name, _, _ in differing if not self.scope.has(name))
         for name in names:
             self.edits.pop(name, None)
-        within = (each for each in differing if self.scope.has(each[0]))
+        within = [each for each in differing if self.scope.has(each[0])]
+        if not self.notes.scope and len(self.edits) + len(within) > MAX_NEW_EDITS:
+            self._has_forgotten, within = True, []
         self.edits.update((name, local_edits.edit_of(name, entry, row, self.notes)) for name, entry, row in within)

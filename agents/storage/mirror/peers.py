@@ -4,19 +4,23 @@
     giver   its notes, and its last deletions
     taker   its names, page by page. It hears which of them the giver lacks
     giver   the entries that it has received after that moment
-    taker   fetches the later ones, as from a source. Then it deletes what the source had deleted
+    taker   fetches the later ones, as from a source, and the databases as one moment, if that is later
+    taker   deletes what the source had deleted
 
 Only versions of the last source travel, and no edits. They keep their terms and ticks, so an interrupted exchange can
 be repeated. `merging` compares them.
 """
 
+import secrets
 import sys
 import threading
 from collections.abc import Callable, Collection, Iterator, Mapping, Sequence
+from contextlib import closing
 from itertools import islice
 from typing import Any, Final, NamedTuple
 
-from agents.storage.mirror import failed_files, merging, tree
+from agents.storage.mirror import failed_files, merging, trash, tree
+from agents.storage.mirror.databases import moment_pieces, moment_spare
 from agents.storage.mirror.fetching import Fetcher
 from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.ledger import PAGE
@@ -28,6 +32,8 @@ from agents.storage.mirror.spare import check_unused
 from agents.storage.mirror.transfer import rsync, sparse_files
 from agents.storage.mirror.transfer.connection import BROKEN, Caller, Certificates, Link, Port, Server
 from agents.storage.mirror.tree import Entry
+from agents.storage.moments import places
+from agents.storage.moments.camera import Camera
 
 RETRY_S, MAX_RETRY_S = 0.1, 15.0
 SILENT_S: Final = 5.0
@@ -56,7 +62,8 @@ class Giver:
             copy.settle()
             notes, front, deletions = copy.notes, copy.front, dict(copy.deleted)
             whole = all(each.kind is Kind.TOUCHED for each in copy.edits.values())
-        link.send(notes=notes._asdict(), front=front, deletions=deletions, whole=whole)
+            carried = _last_carried(copy)
+        link.send(notes=notes._asdict(), front=front, deletions=deletions, whole=whole, carried=carried)
         absent: list[str] = []
         while names := link.receive()["names"]:
             absent += (found := list(filter(self._is_deleted, copy.ledger.unlisted(names))))
@@ -91,12 +98,33 @@ class Giver:
                     link.send(tick=0, sums=sums)
                 case {"sparse": name}:
                     sparse_files.send(link, offered[name])
+                case {"moment": _}:
+                    self._send_moment(link)
                 case {"fetch": names}:
                     complaint = rsync.send(link, [offered[name].name for name in names])
                     spoilt = [
                         name for name in names if not (now := tree.look(name)) or now.stamp != offered[name].stamp
                     ]
                     link.send(tick=0, spoilt=spoilt, grown={}, complaint=complaint)
+
+    def _send_moment(self, link: Link) -> None:
+        copy = self._copy
+        with closing(Camera(f"{copy.home}/{trash.TAKEN}/{secrets.token_hex(4)}")) as camera:
+            parts = camera.take(copy.notes.databases, copy.scope.excluded, lend_after_s=0).parts
+            parts = [each for each in parts if copy.scope.has(each.name)]
+            if (row := _last_carried(copy)) is None:
+                raise OSError("its databases were edited")
+            held = sorted({places.holding(copy.notes.databases, each.name) for each in parts})
+            moment_pieces.send(link, parts, camera.top, places=held, awaited=[], tick=row.tick)
+
+
+def _last_carried(copy: LocalCopy) -> Row | None:
+    """Return the latest row of the databases; None unless they are as the source has sent them."""
+    files = moment_spare.files_of(copy.scope, copy.notes.databases)
+    rows = {name: copy.ledger.row(name) for name in files if not places.is_rebuilt(name)}
+    sound = [row for name, row in rows.items() if row and row.stamp == files[name].stamp]
+    has_lost = any(places.holding(copy.notes.databases, name) for name in copy.edits.copy().keys() - files.keys())
+    return max(sound, key=copy.notes.moment, default=None) if len(sound) == len(rows) and not has_lost else None
 
 
 class Peer(NamedTuple):
@@ -180,6 +208,8 @@ class _Exchange:
         hello = link.receive()
         self._theirs = Notes.of(hello["notes"])
         self._front, self._whole = tuple(hello["front"]), hello["whole"]
+        self._carried = Row(*hello["carried"]) if hello.get("carried") else None  # 0.6.0 has no moments.
+        self._databases = {*copy.notes.databases, *self._theirs.databases}
         self._deletions = {name: tuple(moment) for name, moment in hello["deletions"].items()}
         if self._front[:1] != (copy.notes.era,):
             raise ValueError("its files come from another choice of the source")
@@ -206,8 +236,11 @@ class _Exchange:
         copy, offer = self._copy, self._read(self._link.receive()["offer"])
         history = {**self._mine.history, **dict.fromkeys(self._mine.terms, sys.maxsize)}
         placer = Placer(copy, self._mine.term, history, seen={name: row for name, (_, row) in offer.items()})
-        wanted, gone = self._wanted(offer), sorted(filter(self._is_gone, absent), key=order_of)
+        wanted = [each for each in self._wanted(offer) if not self._is_carried(each)]
+        gone = [name for name in absent if self._is_gone(name) and not self._is_carried(tree.look(name))]
+        gone.sort(key=order_of)
         self._fetch(wanted, placer, gone)
+        self._take_moment(placer)
         self._delete(gone, placer)
         with copy.lock:
             copy.note_deleted(self._deletions if self._whole else {})
@@ -217,6 +250,16 @@ class _Exchange:
             copy.note(position=notes.position, history=notes.history, changed_s=notes.changed_s)
             copy.settle()
         return sum(each.kind != tree.FOLDER for each in wanted), len(gone)
+
+    def _is_carried(self, entry: Entry | None) -> bool:
+        return entry is not None and entry.kind == tree.FILE and bool(places.holding(self._databases, entry.name))
+
+    def _take_moment(self, placer: Placer) -> None:
+        theirs, own = self._carried, _last_carried(self._copy)
+        if theirs and (own is None or self._mine.moment(theirs) > self._mine.moment(own)):
+            if problem := moment_spare.Receiver(self._copy, self._link, self._check).receive(placer, theirs.term):
+                raise OSError(f"cannot copy its databases: {problem}")
+            self._copy.note(databases=sorted(self._databases))
 
     def _read(self, offer: Sequence[Any]) -> dict[str, tuple[Entry, Row]]:
         found = {each[0]: (Entry(*each[: len(Entry._fields)]), Row(*row[: len(Row._fields)])) for each, row in offer}

@@ -5,6 +5,9 @@ of each name, and lets rsync copy these to the shelf beside their place. From th
 as if the application had written it, and the mirror sends it to the spares. An item leaves its shelf only when the file
 is on the primary's disk. What was set aside then stays in the bin for a day.
 
+A database is restored with all its files or not at all, and only while no program has it open. The present one goes to
+the bin first, also as a whole.
+
 The application owns the folders, and this code runs as root. So no link is followed, and a folder gets its rights
 before it gets its name.
 """
@@ -22,12 +25,15 @@ from agents.common.linux import xattrs
 from agents.common.linux.syscalls import by_library
 from agents.common.process import programs
 from agents.storage.mirror import embedded_databases, kept_files, trash, tree
+from agents.storage.mirror.databases import kept_databases, moment_spare
+from agents.storage.mirror.databases.kept_databases import KeptDatabase
 from agents.storage.mirror.file_writer import rename_to_free
 from agents.storage.mirror.kept_files import Item, Selection
 from agents.storage.mirror.scope import Scope, order_of, parent_of
 from agents.storage.mirror.transfer import rsync
 from agents.storage.mirror.transfer.connection import Link
 from agents.storage.mirror.trash import ASIDE, Batch, Trash
+from agents.storage.moments import places
 
 CHUNK_FILES, CHUNK_BYTES = 2000, 256 << 20
 MAX_NAMED: Final = 20
@@ -61,7 +67,10 @@ class Here:
         return programs.try_run(command, text=names, cwd=into).stderr.partition("\n")[0]
 
     def release(self, done: Sequence[Item]) -> None:
-        for item in done:
+        for batch in {each.batch for each in done if each.batch.is_database}:
+            with suppress(OSError):
+                (self._store.move_to_bin if batch.part == ASIDE else trash.remove)(batch)
+        for item in (each for each in done if not each.batch.is_database):
             with suppress(OSError):  # It stays where it is.
                 if item.batch.part == ASIDE and item.entry.kind != tree.FOLDER:
                     self._store.keep_in_bin(item.batch, item.entry.name)
@@ -122,10 +131,15 @@ class Restorer:
     def run(self, givers: Mapping[str, Giver]) -> dict[str, Any]:
         """Restore all items of these nodes, and return what has become of them. Raise OSError."""
         found = [(node, item) for node, giver in givers.items() for item in giver.items()]
+        databases = kept_databases.choose(found, self._wish.since_s)
+        held = {place for each in databases for place in each.places}
+        found = [each for each in found if not (each[1].batch.is_database or places.holding(held, each[1].entry.name))]
         best = _chosen(found, self._wish.since_s)
         others = [each for each in found if each[1].batch.part == ASIDE and best.get(each[1].entry.name) != each]
-        if self._wish.to and best:
+        if self._wish.to and (best or databases):
             _make_empty(self._wish.to)
+        for database in databases:
+            self._restore_database(givers[database.node], database)
         # Another node may have set aside the same version. If it differs, it stays for a person.
         for chosen, overwrite in ((list(best.values()), self._wish.overwrite), (others, False)):
             for node, giver in givers.items():
@@ -147,6 +161,52 @@ class Restorer:
                 _flush(stage)
             if not self._wish.to:
                 giver.release(done)
+
+    def _restore_database(self, giver: Giver, database: KeptDatabase) -> None:
+        with _stage(self._store.of(parent_of(self._wish.to + database.items[0].entry.name))) as stage:
+            try:
+                outcome, why = self._put_database(giver, database, stage)
+            except OSError as error:
+                outcome, why = FAILED, tree.cause_of(error)
+        for item in database.items:
+            self._count(item, outcome, why)
+        if outcome == RESTORED and not self._wish.to:
+            giver.release(database.items)
+
+    def _put_database(self, giver: Giver, database: KeptDatabase, stage: str) -> tuple[str, str]:
+        """Return the outcome for all its files, and the reason if they are left out."""
+        wish, names = self._wish, [each.entry.name for each in database.items]
+        if not all(Scope((name,)).has(name) and (wish.to or self._scope.root_of(name)) for name in names):
+            return OUTSIDE, "its database is in none of the mirrored folders"
+        present = {} if wish.to else moment_spare.files_of(self._scope, database.places)
+        if database.is_in_bin and present and max(each.ctime_ns for each in present.values()) < wish.since_s * 10**9:
+            return SAME, ""
+        if any(map(tree.has_writer, present)):
+            return FAILED, "its database is open; stop the service first"
+        if present and not wish.overwrite:
+            return EXISTS, "another state of its database is there, and a database is only replaced as a whole"
+        complaint = giver.copy(database.items, stage)
+        fresh = {each: tree.look(each.path, stage) for each in database.items}
+        if not all(entry and (entry.kind, entry.size) == (tree.FILE, each.entry.size) for each, entry in fresh.items()):
+            return FAILED, complaint or "a file of its database is no longer kept"
+        _flush(stage)
+        self._clear(present, is_folder=database.items[0].batch.has_whole_folders)
+        for item in database.items:
+            self._make_folders(item, parent_of(item.entry.name), stage)
+            with tree.reach(wish.to + item.entry.name) as path, tree.reach(item.path, below=stage) as new:
+                rename_to_free(new, path)
+        _flush(stage)
+        return RESTORED, ""
+
+    def _clear(self, present: Mapping[str, tree.Entry], *, is_folder: bool) -> None:
+        """Move a database to the bin. A journal that stayed would be applied to the restored one."""
+        if kept := [each for name, each in present.items() if not places.is_rebuilt(name)]:
+            self._store.keep_database(kept, trash.REPLACED, is_folder=is_folder)
+        if any(map(tree.has_writer, present)):
+            raise OSError("its database was opened meanwhile; stop the service first")
+        for name in present:
+            with tree.reach(name) as path:
+                os.unlink(path)
 
     def _is_needed(self, item: Item, overwrite: bool) -> bool:
         """Return whether an item has to be fetched. If not, count it."""
@@ -280,6 +340,10 @@ def _chosen(found: Sequence[tuple[str, Item]], since_s: int) -> dict[str, tuple[
 def _harms_store(name: str, overwrite: bool) -> bool:
     """Return whether a file would go into an open database, or would be an old journal beside a later one."""
     main = embedded_databases.main_file(name)
+    if main == name and embedded_databases.has_format(current := f"{parent_of(name)}/CURRENT"):
+        main = current  # Each file in the folder of LevelDB is a part of it.
+        if tree.has_writer(f"{parent_of(name)}/LOCK"):
+            return True
     return embedded_databases.has_format(main) and (tree.has_writer(main) or (main != name and not overwrite))
 
 

@@ -3,7 +3,8 @@
 Theory of operation. The cluster's record names the last source, and the spares that were complete and within the limit
 of the lag. A promotion stores a record without spares before the service starts. A demotion stores those that have the
 last change. Only a copy in the newest record serves unasked, and only if its disk still has what its ledger lists.
-The record also says whether the source writes a store. The policy engine then waits for a person after a crash.
+The record also says whether the source writes a store of which one of these spares has no moment. The policy engine
+then waits for a person after a crash.
 
 A term is the time in which one process is the source. It numbers its changes with ticks. A copy's history has the tick
 that it has reached in each term. Each file in a ledger has the term and the tick at which it was seen. If the source's
@@ -69,7 +70,7 @@ class Notes(NamedTuple):
     `served_s`: a time at which it was still the source. `end`: the last tick of the service, after a demotion.
     `terms`: those that this spare has followed from its position on, each with the first three parts of a position.
     `stores`: the files that the application rewrites in place. `written`: those that it was seen to write, and
-    that a crash can tear.
+    that a crash can tear. `databases`: the places whose files travel only as moments.
     """
 
     record: str = ""
@@ -86,6 +87,7 @@ class Notes(NamedTuple):
     terms: Mapping[str, Sequence[int]] = {}
     stores: Sequence[str] = ()
     written: Sequence[str] = ()
+    databases: Sequence[str] = ()
 
     @classmethod
     def of(cls, given: Mapping[str, Any]) -> Notes:
@@ -235,6 +237,8 @@ class Progress(NamedTuple):
     tick: int | None
     store_lag_s: float = 0
     """The age of the oldest change of a store that it lacks. `lag_s` leaves out files that cannot be copied."""
+    is_torn: bool = False
+    """The application writes a store of which it has no moment."""
 
 
 def is_superseded(row: Row | None, stamp: str, history: Mapping[str, int]) -> bool:

@@ -3,10 +3,10 @@
 import hashlib
 from collections.abc import Iterable
 from dataclasses import dataclass
-from fnmatch import fnmatchcase
 from typing import Final
 
 from agents.common.foreign_text import unescape_path
+from agents.storage.moments.places import matches
 
 SHELF: Final = ".vigil-folders"
 """The agent's own folder at the top of a file system."""
@@ -88,9 +88,4 @@ class Scope:
 
     def skips(self, name: str) -> bool:
         """Return whether a name is left out, if its folder is not."""
-        parts = name.split("/")
-        for pattern in self.excluded:
-            wanted = pattern.rstrip("/").split("/")
-            if len(wanted) <= len(parts) and all(map(fnmatchcase, parts[-len(wanted) :], wanted, strict=False)):
-                return True
-        return parts[-1] in NEVER_COPIED
+        return name.rpartition("/")[2] in NEVER_COPIED or (bool(self.excluded) and matches(name, self.excluded))

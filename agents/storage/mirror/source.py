@@ -6,6 +6,7 @@ A connection is a series of rounds:
     source   the entries of the changed and wished names, and the next page of a full comparison
     spare    fetches some of them with rsync, and hears which of those were written meanwhile. This can be repeated.
              It can also ask whether a file was only renamed, or for the blocks of a sparse one
+    spare    asks for the moment of the databases, if one is offered (`moment_source`)
     spare    the names that it could not place
     source   the names that are gone, the tick that the spare has reached, and what it is still owed
 
@@ -13,35 +14,37 @@ If the spare calls itself idle and nothing has changed, the source answers its w
 round still holds. The period stays, because it measures the lag.
 
 A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
-under its new name.
+under its new name. A deletion also waits for the next moment, because the last one may refer to the file.
 """
 
 import math
 from collections.abc import Callable, Collection, Iterable, Iterator, Mapping, Sequence
-from contextlib import suppress
+from contextlib import closing, suppress
 from itertools import islice
 from typing import Any, Final
 
-from agents.common.formats.mirror_attributes import MAX_LAG_S
+from agents.common.formats.mirror_attributes import FOLLOWS_S, MAX_LAG_S
 from agents.storage.mirror import embedded_databases, external_links, failed_files, file_writer, renames, tree
-from agents.storage.mirror.journal import Change, Feed
+from agents.storage.mirror.databases.moment_source import Carrier
+from agents.storage.mirror.journal import WISHED, Change, Feed
 from agents.storage.mirror.local_copy import LocalCopy
 from agents.storage.mirror.rules import WRITEBACK_S, Progress
 from agents.storage.mirror.transfer import rsync, sparse_files
 from agents.storage.mirror.transfer.connection import BROKEN, LEVEL, VERSION, Certificates, Link, Port, Server
 from agents.storage.mirror.tree import Entry
+from agents.storage.moments import places
 
 PAGE: Final = 2000
 IDLE_S: Final = 0.5
 GATHER_S: Final = 0.05
+MOMENT_GATHER_S: Final = 0.2
+"""Time between two rounds while a database is written. Its events never end."""
 OPEN_S: Final = 30.0
 """A file that stays open, such as a log, is sent as it is after this time. After twice as long, it is stuck."""
 WISHED_OPEN_S: Final = 3.0
 """The same for a file without which the spare is not complete."""
 QUIET_S, REMOVAL_S = 0.4, 5.0
 """Deletions wait for a pause, up to a limit. So the spare sees the whole of an `rm -r`."""
-_WISHED: Final = 0
-"""The tick of a wish. Nobody knows when that file has changed."""
 
 
 class Standing:
@@ -49,7 +52,8 @@ class Standing:
 
     `heard`: when it has last got on. `lacking`: the files that it was known to lack while the service ran. A planned
     move has asked about them. `owed`: the names that were put off or have failed, each with the time of its oldest
-    change that has not arrived.
+    change that has not arrived. `whole`: the places of its last moment. `outdated_since`: the time of the oldest change
+    of a database that it lacks.
     """
 
     def __init__(self, now: float) -> None:
@@ -59,6 +63,9 @@ class Standing:
         self.busy = False
         self.lacking: frozenset[str] = frozenset()
         self.owed: Mapping[str, float] = {}
+        self.carrier: Carrier | None = None
+        self.whole: frozenset[str] = frozenset()
+        self.outdated_since = math.inf
 
 
 class Source:
@@ -79,7 +86,20 @@ class Source:
         self._server = Server(listener, certificates, self._serve)
 
     def close(self) -> None:
+        for each in self._carriers:
+            each.interrupt()
         self._server.close()
+
+    @property
+    def _carriers(self) -> list[Carrier]:
+        return [each.carrier for each in self._spares.copy().values() if each.carrier]
+
+    @property
+    def moment_problem(self) -> str:
+        """Why no moment can be taken, if that lasts."""
+        now, spares = self.copy.clock.steady_s(), self._spares.copy().values()
+        late = (each.carrier for each in spares if now - each.outdated_since > FOLLOWS_S)
+        return next((each.problem for each in late if each and each.problem), "")
 
     @property
     def links(self) -> list[str]:
@@ -100,7 +120,8 @@ class Source:
                 for name, since in each.owed.items()
                 if known and embedded_databases.main_file(name) in known
             )
-            found[node] = Progress(now - each.as_of, each.tick, max(ages, default=0))
+            is_torn = not all(places.holding(each.whole, name) for name in self.copy.notes.written)
+            found[node] = Progress(now - each.as_of, each.tick, max(0, now - each.outdated_since, *ages), is_torn)
         return found
 
     def _serve(self, link: Link) -> None:
@@ -111,7 +132,10 @@ class Source:
         try:
             if (hello["version"], hello["scope"]) != (VERSION, self.copy.scope.digest):
                 raise ValueError("the nodes have different folders, or versions of Vigil that do not fit")
-            with self.copy.journal.feed() as feed:
+            with self.copy.journal.feed() as feed, closing(Carrier(self.copy, feed)) as carrier:
+                # A spare of 0.6.0 gets the files of a database one by one.
+                standing.carrier = carrier if hello.get("moments") else None
+                standing.whole = standing.whole if standing.carrier else frozenset()
                 _Session(self, link, feed, standing).run()
         except BROKEN as error:
             standing.busy = False
@@ -122,7 +146,13 @@ class _Session:
     def __init__(self, source: Source, link: Link, feed: Feed, standing: Standing) -> None:
         self._source, self._link, self._feed, self._standing = source, link, feed, standing
         self._copy, self._journal, self._scope = source.copy, source.copy.journal, source.copy.scope
-        self._term = source.copy.term
+        self._term, self._carrier = source.copy.term, standing.carrier
+        self._missing: set[str] = set()
+        """The names that were absent in the last round, and whose deletion waits."""
+        self._has_carried = False
+        """The spare has got a moment in this round."""
+        self._outdated_since = min(standing.outdated_since, standing.as_of)
+        """Until its first moment, the spare may lack all changes since this time."""
         self._listing: Iterator[Entry] | None = None
         self._compared = 0.0
         self._catching_up = True
@@ -140,6 +170,10 @@ class _Session:
     @property
     def _open_s(self) -> float:
         return min(OPEN_S, self._source.max_lag_s / 2)
+
+    @property
+    def _uncarried(self) -> Mapping[str, Change]:
+        return self._carrier.owed if self._carrier else {}
 
     def run(self) -> None:
         notes, standing = self._copy.notes, self._standing
@@ -167,11 +201,14 @@ class _Session:
         asked = self._copy.clock.steady_s()
         if not all(map(self._scope.has, wishes)):
             raise ValueError("a wish is outside the configured paths")
-        self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(_WISHED, asked)))
+        self._journal.put_back(self._feed, dict.fromkeys(wishes, Change(WISHED, asked)))
         if not (wishes or self._feed.gap or (self._listing and self._catching_up)):
-            patience_s = GATHER_S if self._source.final and self._deferred else IDLE_S
+            final, is_written = self._source.final, bool(self._uncarried)
+            patience_s = GATHER_S if final and (self._deferred or is_written) else IDLE_S
             if self._feed.news.wait(patience_s + GATHER_S):
-                self._copy.clock.sleep(GATHER_S)
+                self._copy.clock.sleep(MOMENT_GATHER_S if is_written and not final else GATHER_S)
+        if self._carrier:
+            self._carrier.watch_mappings()
         return asked
 
     def _repeat(self, asked: float) -> tuple[float, int | None] | None:
@@ -187,23 +224,25 @@ class _Session:
     def _round(self, asked: float) -> tuple[float, int | None]:
         """Return the time and the tick that the spare has reached if it has no more wishes."""
         page, began = self._page(), self._copy.clock.steady_s()
-        (self._changes, tick), self._deferred, self._moved_open = self._journal.take(self._feed), {}, set()
+        tick = self._take_changes()
         found = {name: self._look(name) for name in self._changes}
         offered = self._offer(found, page)
         failed = self._answer(offered)
         origins = self._origins()
         self._refused = {name: origins.get(name, frozenset()) for name in failed}
         self._note_owed()
-        owed = self._deferred.items()
-        stuck = {name for name, each in owed if found[name] and began - each.since > 2 * self._open_s}
+        stuck = {name for name, each in self._deferred.items() if found[name] and self._is_stuck(each, began)}
         gone = self._gone([name for name, entry in found.items() if entry is None], origins, stuck, bool(page))
         self._journal.put_back(self._feed, self._deferred)
+        self._missing = {name for name in self._deferred if not found[name]}
         held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
         causes = dict.fromkeys(stuck, failed_files.REWRITTEN)
         causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
-        tick = min([tick, *(each.tick - 1 for name, each in owed if name not in causes and name not in held)])
+        causes |= self._stuck_databases(began)
+        owed = [*self._deferred.items(), *self._uncarried.items()]
+        tick = min([tick, *(each.tick - 1 for name, each in owed if not self._is_given_up(name, causes, held))])
         links = self._source.links
-        unknown = self._feed.gap or links or (self._catching_up and (self._listing is not None or tick < _WISHED))
+        unknown = self._feed.gap or links or (self._catching_up and (self._listing is not None or tick < WISHED))
         reached = None if unknown else max(tick, self._standing.tick or 0)
         self._tell(
             gone=gone,
@@ -214,15 +253,64 @@ class _Session:
             reached=reached,
             waited_s=began - asked,
             owed_s=max((began - each.since for _, each in owed), default=0),
+            moment_s=max((began - each.since for each in self._uncarried.values()), default=0),
             **self._news_of_stores(),
         )
-        self._repeatable = None if any((self._changes, page, failed, self._copy.covered)) else reached
+        self._repeatable = None if any((self._changes, page, failed, owed, self._copy.covered)) else reached
         return began, reached
 
+    def _take_changes(self) -> int:
+        """Take a moment if one is due, and then the changes of this round. Return their last tick."""
+        carrier, is_comparing = self._carrier, self._catching_up and self._listing is not None
+        if carrier and not is_comparing:
+            self._standing.busy = bool(carrier.owed)
+            carrier.take(self._missing, final=self._source.final)
+        changes, tick = self._journal.take(self._feed)
+        self._changes = carrier.claim(changes, self._missing) if carrier else changes
+        self._deferred, self._moved_open, self._has_carried = {}, set(), False
+        return tick
+
+    def _is_stuck(self, change: Change, now: float) -> bool:
+        return now - change.since > 2 * self._open_s
+
+    def _stuck_databases(self, now: float) -> dict[str, str]:
+        """Return the databases that have had no moment for too long, with the cause."""
+        carrier = self._carrier
+        if carrier is None or self._source.final or not (carrier.problem or carrier.refusal):
+            return {}
+        cause = failed_files.REWRITTEN if carrier.problem else carrier.refusal
+        is_stuck = any(self._is_stuck(each, now) for each in carrier.owed.values())
+        return dict.fromkeys((each.rstrip("/") for each in carrier.places), cause) if is_stuck else {}
+
+    def _is_given_up(self, name: str, causes: Collection[str], held: Collection[str]) -> bool:
+        """Return whether the spare goes on without a change, and counts it as lacking."""
+        place = places.holding(self._carrier.places, name) if self._carrier else ""
+        return name in causes or name in held or place.rstrip("/") in causes
+
+    def _awaits_moment(self, name: str) -> bool:
+        """Return whether the spare's databases may still refer to a file that is gone."""
+        if self._has_carried and self._carrier and self._carrier.has_seen_loss_of(name):
+            return False
+        now = self._copy.clock.steady_s()
+        return bool(owed := self._uncarried.values()) and not any(self._is_stuck(each, now) for each in owed)
+
+    def _carry(self, carrier: Carrier) -> None:
+        now = self._copy.clock.steady_s()
+        # No row refers to a file that is still being written, or that is rewritten all the time.
+        recent = (name for name, each in self._deferred.items() if now - each.since < self._open_s)
+        if carrier.send(self._link, [name for name in recent if tree.look(name) and not tree.has_writer(name)]):
+            self._has_carried, self._outdated_since = True, math.inf
+            self._standing.whole, self._standing.heard = carrier.whole, self._copy.clock.steady_s()
+
     def _note_owed(self) -> None:
+        if times := [each.since for each in self._uncarried.values()]:
+            self._standing.outdated_since = min(self._outdated_since, *times)
+        else:
+            self._standing.outdated_since = self._outdated_since = math.inf
+
         def since(name: str) -> float:
             change = self._changes.get(name)
-            if change and change.tick != _WISHED:
+            if change and change.tick != WISHED:
                 return change.since
             # A spare that has just connected may have any old version.
             return self._standing.owed.get(name, -math.inf) if self._catching_up else self._standing.as_of
@@ -265,10 +353,17 @@ class _Session:
                 del offered[name]
                 if name not in owed:
                     self._feed.news.set()
-        self._standing.busy = bool(offered or page)
+        carrier = self._carrier
+        about: dict[str, object] = {}
+        if carrier:
+            about = {"databases": sorted(carrier.places), "moment": carrier.has_moment}
+        if self._catching_up:
+            with suppress(OSError):
+                about["amount"] = self._copy.ledger.measure()
+        self._standing.busy = bool(offered or page or about.get("moment"))
         moved = [name for name in offered if self._changes[name].moves_folder]
         links = external_links.targets(self._scope, (*offered.values(), *page.get("page", ())))
-        self._tell(entries=list(offered.values()), moved=moved, outward=links, **page)
+        self._tell(entries=list(offered.values()), moved=moved, outward=links, **page, **about)
         return offered
 
     def _answer(self, offered: Mapping[str, Entry]) -> list[str]:
@@ -279,6 +374,8 @@ class _Session:
                     self._tell(sums=self._sums(pairs, offered))
                 case {"sparse": name}:
                     sparse_files.send(self._link, offered[name])
+                case {"moment": _} if self._carrier:
+                    self._carry(self._carrier)
                 case {"fetch": names} if names:
                     self._transfer([offered[name] for name in names])
                 case last:
@@ -302,11 +399,11 @@ class _Session:
         owed = {*self._deferred, *self._refused, *self._journal.peek(self._feed)}
         held = renames.with_folders(renames.former_names(origins, owed))
         # Nobody knows what was renamed while the spare was away.
-        wished = any(each.tick == _WISHED and name not in stuck for name, each in self._deferred.items())
+        wished = any(each.tick == WISHED and name not in stuck for name, each in self._deferred.items())
         unsure = self._feed.gap or (self._catching_up and (comparing or wished))
         gone = []
         for name in missing:
-            if unsure or name in held or self._is_unfinished(name):
+            if unsure or name in held or self._is_unfinished(name) or self._awaits_moment(name):
                 self._deferred[name] = self._changes[name]
             else:
                 gone.append(name)
@@ -323,6 +420,8 @@ class _Session:
         gap = self._feed.gap
         if gap:
             self._feed.gap, self._catching_up = False, True
+            if self._carrier:
+                self._carrier.doubt_all()
         first = gap or (self._listing is None and self._copy.clock.steady_s() - self._compared > self._copy.compare_s)
         if first:
             self._journal.drain()  # After an overflow, this waits for the new watches.
@@ -344,7 +443,7 @@ class _Session:
 
     def _is_overdue(self, name: str) -> bool:
         change = self._changes[name]
-        limit_s = WISHED_OPEN_S if change.tick == _WISHED and self._catching_up else self._open_s
+        limit_s = WISHED_OPEN_S if change.tick == WISHED and self._catching_up else self._open_s
         return self._source.final or name in self._moved_open or self._copy.clock.steady_s() - change.since > limit_s
 
     def _waits(self, entry: Entry) -> bool:

@@ -10,16 +10,20 @@ from typing import Any, Final
 
 from agents.common.foreign_text import printable
 from agents.common.formats.mirror_attributes import FOLLOWS_S
-from agents.common.formats.replication_lag import ReplicationLag, number_in
+from agents.common.formats.replication_lag import FirstCopy, ReplicationLag, number_in
 from agents.keeper.clock import Clock
 from agents.storage.mirror import embedded_databases, external_links, file_writer, local_edits, rules, trash, tree
+from agents.storage.mirror.databases.moment_spare import Receiver
 from agents.storage.mirror.failed_files import MAX_LACKING, REST, REWRITTEN, Failures
 from agents.storage.mirror.fetching import NO_ROOM, Fetcher
 from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.local_copy import LocalCopy, row_for
 from agents.storage.mirror.scope import is_within, order_of
+from agents.storage.mirror.transfer import first_copy
 from agents.storage.mirror.transfer.connection import BROKEN, LEVEL, VERSION, Caller, Certificates, Link
+from agents.storage.mirror.transfer.first_copy import Amount
 from agents.storage.mirror.tree import Entry
+from agents.storage.moments import places
 
 RETRY_S, MAX_RETRY_S = 0.25, 4.0
 MAX_REST_S: Final = 60.0
@@ -66,8 +70,11 @@ class Spare:
         """What the source cannot send, with the cause."""
         self.owed_since = math.inf
         """The time of the oldest change that the source has put off."""
+        self.outdated_since = math.inf
+        """The same for the databases alone."""
         self.entitled = False
         """The cluster counts on this copy."""
+        self._session: _Session | None = None
         self._caller = Caller(certificates)
         self._thread = threading.Thread(target=self._keep, daemon=True)
         self._thread.start()
@@ -96,13 +103,20 @@ class Spare:
         return all(cause == REWRITTEN and self._is_store(name) for name, cause in self.lacking.items())
 
     def _is_store(self, name: str) -> bool:
-        return embedded_databases.main_file(name) in self.copy.notes.stores
+        notes = self.copy.notes
+        is_carried = places.holding(notes.databases, name) or f"{name}/" in notes.databases
+        return bool(is_carried) or embedded_databases.main_file(name) in notes.stores
 
     @property
     def complete_at(self) -> float | None:
         """The time of the oldest change that is still owed. Without one, that of the last round."""
         failed = (each.since for each in self.failures.files.copy().values())
         return None if self.as_of is None else min(self.as_of, self.owed_since, *failed)
+
+    @property
+    def first_copy(self) -> FirstCopy | None:
+        is_new = self.as_of is None and self.copy.notes.scope != self.copy.scope.digest
+        return self._session.progress() if is_new and self._session else None
 
     def close(self) -> None:
         """Return when no more files change."""
@@ -135,8 +149,8 @@ class Spare:
     def _follow(self, host: str, port: int) -> None:
         self._dialled = host, port
         with self._caller.call(self.source, host, port) as link:
-            link.send(version=VERSION, scope=self.copy.scope.digest, level=LEVEL)
-            session = _Session(self, link, link.receive())
+            link.send(version=VERSION, scope=self.copy.scope.digest, level=LEVEL, moments=True)
+            session = self._session = _Session(self, link, link.receive())
             while not self._caller.ended.is_set():
                 session.round()
 
@@ -164,14 +178,18 @@ class LagMeter:
             self._question, self._asked_s = number, self._clock.steady_s()
         if spare.as_of is not None and spare.as_of >= self._asked_s:
             self._answer = self._question
-        lag_s, flow_s = self.lags_s(spare)
+        lag_s, flow_s, moment_s = self.lags_s(spare)
         problem = printable(tree.cause_of(error)) if (error := spare.error) else ""
         at_s = int(self._clock.epoch_s())
-        return ReplicationLag(at_s, problem=problem, lag_s=lag_s, flow_s=flow_s, answer=self._answer)
+        copied = found.text() if (found := spare.first_copy) else ""
+        return ReplicationLag(
+            at_s, problem=problem, lag_s=lag_s, flow_s=flow_s, moment_s=moment_s, answer=self._answer, first_copy=copied
+        )
 
     def lags_s(self, spare: Spare) -> list[int | None]:
-        """Return `lag_s` and `flow_s` of a measurement."""
-        times, now = (spare.complete_at, spare.as_of), self._clock.steady_s()
+        """Return `lag_s`, `flow_s` and `moment_s` of a measurement."""
+        moment = spare.as_of and min(spare.as_of, spare.outdated_since) if spare.copy.notes.databases else None
+        times, now = (spare.complete_at, spare.as_of, moment), self._clock.steady_s()
         return [None if each is None else max(1, math.ceil(now - each)) for each in times]
 
 
@@ -183,6 +201,10 @@ class _Session:
         if self._position < list(self._copy.notes.position[:2]):
             raise ValueError(f"{spare.source} is no longer the primary")
         self._copy.note(following=True, terms=rules.with_term(self._copy.notes, self._term, self._position))
+        self._moments = Receiver(self._copy, link, spare.check_unused)
+        self._databases: frozenset[str] = frozenset()
+        self._whole: Amount | None = None
+        self._at_first, self._began_s = self._copy.ledger.measure(), self._copy.clock.steady_s()
         self._wishes: set[str] = set()
         self._asked: set[str] = set()
         self._reached = self._complete = False
@@ -193,6 +215,13 @@ class _Session:
         self._cramped: trash.NoRoom | None = None
         self._end: dict[str, Any] = {}
         """The last message of the last whole round."""
+
+    def progress(self) -> FirstCopy | None:
+        """Return how much of the source's files is here. Any thread may ask."""
+        if self._whole is None or (placed := self._copy.ledger.amount) is None:
+            return None
+        taken_s = self._copy.clock.steady_s() - self._began_s
+        return first_copy.estimate(self._whole, self._at_first, placed, self._link.received_bytes, taken_s)
 
     def round(self) -> None:
         spare, began = self._spare, self._copy.clock.steady_s()
@@ -213,10 +242,15 @@ class _Session:
         """Carry out a round from its offer on. Return its last message."""
         spare = self._spare
         placer, since = Placer(self._copy, self._term, self._history, spare.failures.files), spare.as_of or began
+        self._whole = Amount(*offer["amount"][:2]) if "amount" in offer else None
+        self._databases = frozenset(offer.get("databases", ()))  # A source of 0.6.0 takes no moments.
+        self._copy.note(databases=sorted(self._databases))
         entries = self._take(offer, placer, min(since, spare.owed_since))
+        if offer.get("moment") and not self._cramped:
+            self._take_moment(placer)
         self._link.send(fetch=[], failed=list(spare.failures.files))
         end = self._link.receive()
-        self._delete(self._checked(end["gone"]), end, placer, since)
+        self._delete([name for name in self._checked(end["gone"]) if not self._is_carried(name)], end, placer, since)
         deleted = (name for name in end["gone"] if name not in spare.withheld)
         self._copy.note_deleted(dict.fromkeys(deleted, (*self._position, offer["tick"])))
         if self._cramped and end["reached"] is not None and "page" not in offer:
@@ -228,7 +262,21 @@ class _Session:
             written = end.get("written", self._copy.notes.written)  # A source of 0.6.0 does not tell.
             self._copy.note(stores=stores, written=[each for each in written if each in stores])
         spare.owed_since = began + end["waited_s"] - end["owed_s"] if end["owed_s"] else math.inf
+        spare.outdated_since = began + end["waited_s"] - end["moment_s"] if end.get("moment_s") else math.inf
         return end
+
+    def _is_carried(self, name: str) -> bool:
+        """Return whether only a moment may change a file of this node."""
+        entry = tree.look(name) if self._databases and places.holding(self._databases, name) else None
+        return entry is not None and entry.kind == tree.FILE
+
+    def _take_moment(self, placer: Placer) -> None:
+        failures = self._spare.failures
+        if not self._moments.receive(placer, self._term, (*self._wishes, *failures.files)):
+            done = list(filter(self._is_carried, (*self._wishes, *failures.files)))
+            self._wishes.difference_update(done)
+            failures.forget(done)
+            self._asked = {name for name in self._asked if not places.holding(self._databases, name)}
 
     def _take(self, offer: dict[str, Any], placer: Placer, since: float) -> list[Entry]:
         """Get what the source offers, and return its entries."""
@@ -238,7 +286,7 @@ class _Session:
         self._wishes.update(name for top in self._checked(offer["moved"]) for _, name in tree.paths(self._scope, top))
         self._wishes.difference_update(each.name for each in entries)
         fetcher = Fetcher(self._copy, self._link, placer, spare.failures, spare.check_unused, since=since)
-        fetcher.fetch(entries)
+        fetcher.fetch(entries, may_move=lambda name: not self._is_carried(name))
         self._wishes |= fetcher.wishes
         spare.flaw = fetcher.flaw or spare.flaw
         if fetcher.cramped:
@@ -307,7 +355,9 @@ class _Session:
             unflushed = mine and mine.kind == tree.FILE and mine.size and mine.ctime_ns / 1e9 > unflushed_s
             edited = unflushed or (mine and row and row.stamp != mine.stamp)
             missed = theirs.size and rules.may_have_missed(row, seen, self._copy.notes.history, self._term)
-            if not mine or edited or missed or theirs.version not in (mine.version, row and row.origin):
+            if theirs.kind == tree.FILE and places.holding(self._databases, theirs.name):
+                self._wishes.update([theirs.name] if self._complete else [])  # The first moment comes unasked.
+            elif not mine or edited or missed or theirs.version not in (mine.version, row and row.origin):
                 self._wishes.add(theirs.name)
             elif row is None or row.term != self._term:
                 rows[mine.name] = row_for(mine, self._term, offer["tick"], theirs.version)

@@ -5,9 +5,12 @@
     deleted/BATCH/   the bin: what the primary has deleted
     replaced/BATCH/  the bin: what the primary has replaced
     mass/            one note for each mass deletion
+    taken/           the source's copies of its databases (`moment_source`)
+    moment           the next state of a spare's databases (`redo_log`)
 
 A batch has the files of one minute under their whole paths, in folders with the owners and modes of the real ones.
 Its name has "-overruled" if a person has decided against these files with `--source`. They raise no warning.
+A batch with "-database" or "-dbfolder" in its name has only one database, with all its files.
 What version 0.3.0 has stored has one batch for each hour, in which all folders belong to root.
 
 The bin keeps a file for a day, and a mass deletion for a week. If room is short, replaced files go first, and mass
@@ -32,11 +35,13 @@ from functools import lru_cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
-from agents.common.linux import xattrs
+from agents.common.linux import durable, xattrs
 from agents.storage.mirror import mounts, tree
 from agents.storage.mirror.scope import SHELF, Scope, parent_of
+from agents.storage.moments import chunks
 
 ASIDE, DELETED, REPLACED, INCOMING = "aside", "deleted", "replaced", "incoming"
+TAKEN: Final = "taken"
 BIN: Final = (REPLACED, DELETED)
 BATCH_S: Final = 60
 DELETED_S, MASS_S = 24 * 3600, 7 * 24 * 3600
@@ -57,6 +62,8 @@ BURST_S: Final = 3
 """Removals with shorter pauses between them are one act."""
 _NOTES: Final = "mass"
 _OVERRULED: Final = "-overruled"
+_OF_A_FILE, _OF_FOLDERS = "-database", "-dbfolder"
+_COPYING, _REMOVING = "copying", "removing"
 _PRIVATE: Final = 0o700
 _MINUTE, _HOUR = "%Y-%m-%dT%H%MZ", "%Y-%m-%d-%Hh"
 _BATCH: Final = re.compile(r"(?:(\d{4}-\d\d-\d\dT\d{4}Z)|(\d{4}-\d\d-\d\d-\d\dh))(?:-(\d+))?")
@@ -90,6 +97,15 @@ class Batch(NamedTuple):
     @property
     def path(self) -> str:
         return f"{self.shelf}/{self.part}/{self.name}"
+
+    @property
+    def is_database(self) -> bool:
+        return _OF_A_FILE in self.name or self.has_whole_folders
+
+    @property
+    def has_whole_folders(self) -> bool:
+        """Whether its database consists of all files of some folders."""
+        return _OF_FOLDERS in self.name
 
     def belongs_to(self, mass: MassDeletion) -> bool:
         return self.part in BIN and mass.since_s - BATCH_S < self.time_s <= mass.until_s
@@ -178,6 +194,32 @@ class Trash:
         """
         self._keep(path, name, part, self.of(parent_of(name)), self._begun() + _OVERRULED * overruled)
 
+    def keep_database(
+        self, entries: Sequence[tree.Entry], part: str, *, is_folder: bool, overruled: bool = False
+    ) -> None:
+        """Copy the files of a database into a batch of their own, which appears when it is whole. Raise OSError."""
+        place = self.of(parent_of(entries[0].name))
+        make_room(place, sum(each.room for each in entries))
+        with entered(place) as shelf:
+            shutil.rmtree(draft := f"{shelf}/{_COPYING}", ignore_errors=True)
+            try:
+                os.mkdir(draft, _PRIVATE)
+                for each in entries:
+                    with _mirrored(parent_of(each.name), draft, "/", durable=False) as folder:
+                        _copy(each, f"{folder}/{each.name.rpartition('/')[2]}")
+                for folder, _, _ in os.walk(draft):
+                    durable.flush(Path(folder))
+                mark = (_OF_FOLDERS if is_folder else _OF_A_FILE) + _OVERRULED * overruled
+                _name_batch(draft, shelf, part, self._begun() + mark)
+            finally:
+                shutil.rmtree(draft, ignore_errors=True)
+
+    def move_to_bin(self, batch: Batch) -> None:
+        """Move a whole database that is set aside."""
+        with tree.folder(batch.shelf) as shelf:
+            mark = _OF_FOLDERS if batch.has_whole_folders else _OF_A_FILE
+            _name_batch(f"{shelf}/{batch.part}/{batch.name}", shelf, REPLACED, self._begun() + mark)
+
     def keep_in_bin(self, batch: Batch, name: str) -> None:
         """Give a file that is set aside a second name in the bin."""
         with tree.folder(batch.path) as top, tree.reach(name, below=top) as path:
@@ -226,7 +268,7 @@ def batches(shelf: str, *parts: str) -> list[Batch]:
     for part in parts:
         with suppress(*tree.ABSENT), tree.folder(f"{shelf}/{part}") as path:
             for name in os.listdir(path):
-                time_s, number, has_rights = _read_name(name.replace(_OVERRULED, ""))
+                time_s, number, has_rights = _read_name(re.sub(f"{_OVERRULED}|{_OF_A_FILE}|{_OF_FOLDERS}", "", name))
                 with suppress(FileNotFoundError):
                     found.append(
                         Batch(time_s or os.lstat(f"{path}/{name}").st_mtime, number, shelf, part, name, has_rights)
@@ -299,8 +341,14 @@ def tidy(shelf: str, needed: int = 0, now_s: float | None = None, *, skipped_s: 
 
 
 def remove(batch: Batch) -> None:
-    with suppress(*tree.ABSENT), tree.reach(batch.path) as path:
-        shutil.rmtree(path, ignore_errors=True)
+    with suppress(*tree.ABSENT), tree.reach(batch.path) as path, tree.folder(batch.shelf) as shelf:
+        doomed = path
+        if batch.is_database:  # A crash must not leave a part of it in the list.
+            shutil.rmtree(f"{shelf}/{_REMOVING}", ignore_errors=True)
+            with suppress(OSError):
+                os.rename(path, f"{shelf}/{_REMOVING}")
+                doomed = f"{shelf}/{_REMOVING}"
+        shutil.rmtree(doomed, ignore_errors=True)
 
 
 def give_rights(path: str, owner: int, group: int, mode: int, attributes: dict[str, bytes]) -> None:
@@ -323,6 +371,25 @@ def entered(shelf: str) -> Iterator[str]:
             os.chown(path, os.geteuid(), -1)
             os.chmod(path, _PRIVATE)
         yield path
+
+
+def _copy(entry: tree.Entry, path: str) -> None:
+    with tree.opened(entry.name) as original, open(path, "xb", buffering=0) as own:
+        own.truncate(entry.size)
+        for offset in chunks.with_data(original.fileno(), entry.size):
+            chunks.write(own.fileno(), offset, chunks.read(original.fileno(), offset, entry.size))
+        given, attributes = os.fstat(original.fileno()), xattrs.read(f"/proc/self/fd/{original.fileno()}", follow=True)
+        give_rights(path, given.st_uid, given.st_gid, given.st_mode, attributes)
+        os.utime(path, ns=(entry.mtime_ns, entry.mtime_ns))
+        os.fsync(own.fileno())
+
+
+def _name_batch(path: str, shelf: str, part: str, begun: str) -> None:
+    with tree.folder(part, below=shelf, create=_PRIVATE) as folder:
+        names = (f"{folder}/{begun}" + (f"-{number}" if number > 1 else "") for number in itertools.count(1))
+        os.rename(path, next(each for each in names if not os.path.lexists(each)))
+        durable.flush(Path(folder))
+    durable.flush(Path(shelf))
 
 
 class _Taken(Exception):
@@ -398,7 +465,9 @@ def _shrink(given: list[Batch], excess: float, free_inodes: float, *, gently: bo
         if counts.f_favail >= min(counts.f_files, MAX_INODES) * free_inodes:
             if excess <= 0:
                 return
-            for path, found in _sizes(batch.path):
+            if batch.is_database:  # A part of it would be worse than nothing.
+                excess -= _blocks(batch.path)
+            for path, found in () if batch.is_database else _sizes(batch.path):
                 if not stat.S_ISDIR(found.st_mode) and found.st_nlink == 1:
                     excess -= 512 * found.st_blocks
                     with suppress(FileNotFoundError):

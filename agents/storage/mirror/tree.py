@@ -20,6 +20,8 @@ from functools import lru_cache
 from typing import BinaryIO, Final, NamedTuple
 
 from agents.common.linux import xattrs
+from agents.common.linux.linkless import FOLDER_ONLY
+from agents.common.linux.linkless import folder as folder
 from agents.storage.mirror.scope import Scope, order_of, parent_of
 
 FILE, FOLDER, LINK = "file", "folder", "link"
@@ -29,8 +31,7 @@ NAMES_S: Final = 10
 DYNAMIC_IDS: Final = range(61184, 65520)
 DISK_BLOCK: Final = 4096
 _KINDS: Final = {stat.S_IFREG: FILE, stat.S_IFDIR: FOLDER, stat.S_IFLNK: LINK}
-_FOLDER_ONLY: Final = os.O_RDONLY | os.O_DIRECTORY | os.O_NOFOLLOW
-_ACL_USER, _ACL_GROUP = 2, 8
+ACL_USER, ACL_GROUP = 2, 8
 _BLOCK: Final = 1 << 20
 
 
@@ -69,22 +70,6 @@ class Entry(NamedTuple):
         return self.rights if self.kind == FOLDER else f"{self.inode} {self.ctime_ns} {self.mtime_ns} {self.size}"
 
 
-@contextmanager
-def folder(name: str, *, below: str = "/", create: int = 0) -> Iterator[str]:
-    """Yield a path that leads to this folder, whatever is renamed meanwhile. `create`: the mode for missing ones."""
-    descriptor = os.open(below, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        for part in filter(None, name.split("/")):
-            if create:
-                with suppress(FileExistsError):
-                    os.mkdir(part, create, dir_fd=descriptor)
-            outer, descriptor = descriptor, os.open(part, _FOLDER_ONLY, dir_fd=descriptor)
-            os.close(outer)
-        yield f"/proc/self/fd/{descriptor}"
-    finally:
-        os.close(descriptor)
-
-
 class Cursor:
     """Opens one folder after the other. The parent of the last one stays open, so most need one system call."""
 
@@ -105,7 +90,7 @@ class Cursor:
                 former, self._outer, self._parent = self._outer, os.open(path, os.O_RDONLY), parent
             if former >= 0:
                 os.close(former)
-        former, self._inner = self._inner, os.open(name.rpartition("/")[2], _FOLDER_ONLY, dir_fd=self._outer)
+        former, self._inner = self._inner, os.open(name.rpartition("/")[2], FOLDER_ONLY, dir_fd=self._outer)
         if former >= 0:
             os.close(former)
         return self._inner
@@ -116,6 +101,17 @@ def reach(name: str, *, below: str = "/", create: int = 0) -> Iterator[str]:
     """Yield a path for a name in which only the last part can be a link."""
     with folder(parent_of(name), below=below, create=create) as parent:
         yield f"{parent}/{name.rpartition('/')[2]}"
+
+
+@contextmanager
+def changing(name: str, *, keeps_time: bool = True) -> Iterator[str]:
+    """Yield the path of a name. Its folder keeps the time that it has got from the source."""
+    with reach(name) as path:
+        before = os.stat(parent_of(path))
+        yield path
+        if keeps_time and os.stat(parent_of(path)).st_mtime_ns != before.st_mtime_ns:
+            with suppress(PermissionError):  # The folder is locked.
+                os.utime(parent_of(path), ns=(before.st_atime_ns, before.st_mtime_ns))
 
 
 def look(name: str, below: str = "/") -> Entry | None:
@@ -135,7 +131,7 @@ def entry_at(path: str, name: str) -> Entry | None:
             return None
         raise
     traits = f"{stat.S_IMODE(found.st_mode):o}" + (f"-{hashlib.sha256(more).hexdigest()[:16]}" if more else "")
-    owner, group = _name(_ACL_USER, found.st_uid), _name(_ACL_GROUP, found.st_gid)
+    owner, group = name_of(ACL_USER, found.st_uid), name_of(ACL_GROUP, found.st_gid)
     size = found.st_size if kind == FILE else 0
     return Entry(
         name, kind, size, found.st_mtime_ns, owner, group, traits, found.st_ino, found.st_ctime_ns, found.st_blocks
@@ -235,7 +231,7 @@ def _portable(given: dict[str, bytes]) -> bytes:
     for name, value in given.items():
         if name.startswith("system.posix_acl_"):
             rules = struct.iter_unpack("<HHI", value[4:])
-            found += ascii((name, sorted((tag, _name(tag, number), mode) for tag, mode, number in rules))).encode()
+            found += ascii((name, sorted((tag, name_of(tag, number), mode) for tag, mode, number in rules))).encode()
         elif name != "security.selinux":  # Each node's policy may give another label.
             found += ascii((name, value)).encode()
     return found
@@ -253,8 +249,9 @@ def strangers(owner: str, group: str) -> list[str]:
     return found
 
 
-def _name(tag: int, number: int) -> str:
-    return _looked_up(tag, number, time.monotonic() // NAMES_S) if tag in (_ACL_USER, _ACL_GROUP) else ""
+def name_of(tag: int, number: int) -> str:
+    """Return the name of a user or of a group, by its tag in an ACL."""
+    return _looked_up(tag, number, time.monotonic() // NAMES_S) if tag in (ACL_USER, ACL_GROUP) else ""
 
 
 @lru_cache(maxsize=4096)
@@ -264,6 +261,6 @@ def _looked_up(tag: int, number: int, _period: float) -> str:
         if number in DYNAMIC_IDS and pwd.getpwuid(number).pw_gecos == "Dynamic User":
             return str(number)
     try:
-        return pwd.getpwuid(number).pw_name if tag == _ACL_USER else grp.getgrgid(number).gr_name
+        return pwd.getpwuid(number).pw_name if tag == ACL_USER else grp.getgrgid(number).gr_name
     except KeyError:
         return str(number)

@@ -16,7 +16,7 @@ from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target, edit
 from crm.cib.records import acceptances, local_data
 lazy from crm.policy.constraints import held_back
-lazy from crm.policy.replicas import copies, folders
+lazy from crm.policy.replicas import accepted_stores, folders
 
 
 def _end_wait(cib: _Element, finding: str) -> bool:
@@ -55,19 +55,12 @@ class Accept(Command[str]):
             if _end_wait(cib, self.finding):
                 until = "it runs on another node"
                 return
-            acceptances.put(cib, self.finding, until or acceptances.FOREVER, now_s, self._mirror(cib))
+            acceptances.put(cib, self.finding, until or acceptances.FOREVER, now_s)
             if self.finding not in acceptances.read(cib, now_s):
                 raise ApiError(errors.BAD_REQUEST, f"{self.lifetime!r} is over; expected a time such as 2h or 7d")
 
         edit(target, accept, author.program)
         return until
-
-    def _mirror(self, cib: _Element) -> str:
-        """Return the clone for whose later stores the acceptance holds, too; "" if the finding is about no store."""
-        for data in copies.read(state_in(cib)) if self.finding.startswith(folders.STORE_CODE) else ():
-            if self.finding in folders.store_findings(data.clone.id, data.name, data.running):
-                return data.clone.id
-        return ""
 
 
 @dataclass(frozen=True)
@@ -79,4 +72,9 @@ class Unaccept(Command[None]):
     finding: str
 
     def run(self, target: Target, author: Author) -> None:
-        edit(target, lambda cib: acceptances.remove(cib, self.finding, int(time.time())), author.program)
+        def withdraw(cib: _Element) -> None:
+            former = accepted_stores.former_ids(state_in(cib)) if self.finding.startswith(folders.STORE_CODE) else {}
+            for each in (self.finding, *(name for name, present in former.items() if present == self.finding)):
+                acceptances.remove(cib, each, int(time.time()))
+
+        edit(target, withdraw, author.program)

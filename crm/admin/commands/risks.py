@@ -46,8 +46,6 @@ class Risk:
     """The command that avoids it, as people type it. "" if there is none."""
     findings: tuple[str, ...] = ()
     """The ids of the findings that tell of a lasting risk (`crm.health.finding.Identity.id`)."""
-    mirror: str = ""
-    """The clone of the mirror for whose later stores the acceptance holds, too."""
 
 
 def read_codes(words: Iterable[str]) -> frozenset[str]:
@@ -82,10 +80,10 @@ def record(target: Target, risks: Collection[Risk], client: str = "crm") -> None
     """Store the acceptance of the lasting risks, and tell the events of all. The daemon adds the user's name."""
 
     def store(cib: _Element) -> None:
-        for finding, mirror in lasting:
-            acceptances.put(cib, finding, acceptances.FOREVER, int(time.time()), mirror)
+        for finding in lasting:
+            acceptances.put(cib, finding, acceptances.FOREVER, int(time.time()))
 
-    if lasting := [(finding, each.mirror) for each in risks for finding in each.findings]:
+    if lasting := [finding for each in risks for finding in each.findings]:
         edit(target, store, client)
     for each in risks:
         with suppress(ApiError):  # A user with limited rights may make the change, but no entry.

@@ -1,7 +1,6 @@
 """Reads and writes the findings that a person has accepted (`crm cluster accept`).
 
-Each is a cluster property with the id of the finding in its name. The id is a hash. So an acceptance that also holds
-for later findings of its resource is in a set that is named after that resource.
+Each is a cluster property with the id of the finding in its name.
 """
 
 import hashlib
@@ -30,18 +29,12 @@ def read(document: etree._Element, now_s: int) -> dict[str, str]:
     return {finding: end for finding, end in ends if _lasts(end, now_s)}
 
 
-def covers(document: etree._Element, resource: str, now_s: int) -> bool:
-    """Return whether an acceptance is in force that was stored for a whole resource."""
-    pairs = document.iterfind(f"configuration/crm_config/{nvpairs.OPTIONS}[@id='{_set_of(resource)}']/nvpair")
-    return any(_lasts(each.get("value", ""), now_s) for each in pairs)
-
-
-def put(document: etree._Element, finding: str, end: str, now_s: int, resource: str = "") -> None:
+def put(document: etree._Element, finding: str, end: str, now_s: int) -> None:
     remove(document, finding, now_s)
     section = xml.ensure_section(document, "crm_config")
-    holder = section.find(f"{nvpairs.OPTIONS}[@id='{_set_of(resource)}']")
+    holder = section.find(f"{nvpairs.OPTIONS}[@id='{_SET}']")
     if holder is None:
-        holder = etree.SubElement(section, nvpairs.OPTIONS, id=nvpairs.free_id(document, _set_of(resource)))
+        holder = etree.SubElement(section, nvpairs.OPTIONS, id=nvpairs.free_id(document, _SET))
     name = PREFIX + finding
     etree.SubElement(holder, "nvpair", id=nvpairs.pair_id(document, holder, name), name=name, value=end)
 
@@ -54,10 +47,6 @@ def remove(document: etree._Element, finding: str, now_s: int) -> None:
             holder.remove(pair)
             if not len(holder):
                 xml.ensure_section(document, "crm_config").remove(holder)
-
-
-def _set_of(resource: str) -> str:
-    return f"{_SET}-of-{resource}" if resource else _SET
 
 
 def _pairs(document: etree._Element) -> list[etree._Element]:

@@ -289,10 +289,9 @@ class Review:
     def _of_data(self) -> tuple[Cost, ...]:
         plan = self._handover if data_loss.is_possible(self.before) else None
         promoted = data_loss.promotions(self.before, plan.steps if plan else ())
-        unnamed = (each for each in promoted if not data_loss.is_accepted(*each, self.after))
         risks = (
             Risk(RiskCode.REPLICA_BANNED, "", data_loss.unprotected(self.before, self.after)),
-            *(promotions.lacking_data(data, node) for data, node in unnamed),
+            *(promotions.lacking_data(data, node) for data, node in promoted),
             *(Risk(RiskCode.REPLICA_UNKNOWN, "", each) for each in data_loss.in_bundles(self.before, self._moves)),
         )
         return tuple(Cost.named(self.data_loss, each) for each in risks) if self.data_loss else ()

@@ -43,7 +43,7 @@ def read(state: ClusterState, about: StatusAnswer) -> Iterator[Finding]:
         if waiting := without_primary(data):
             yield waiting
         yield from warnings(data)
-        yield from folders.warnings(data)
+        yield from folders.warnings(data, about)
         explained = {*_split(data), *(node for ban in data.bans for node in ban.banned)}
         for each in standbys:
             if each.instance == data.name and each.endangers and each.node not in explained:

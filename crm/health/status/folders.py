@@ -1,34 +1,43 @@
 """Translates the node attributes of `ocf:vigil:Folders` into findings and remedies."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from dataclasses import replace
 from typing import Final
 
+from agents.checks.check import Result
 from agents.common.foreign_text import command_line
 from agents.common.formats import mirror_attributes
 from agents.common.formats.mirror_attributes import Condition, Loss
 from crm.admin.commands.findings import Accept
 from crm.admin.commands.switchover import Switchover
+from crm.api.status_answer import StatusAnswer
 from crm.cib import claims
 from crm.health.codes import Code
 from crm.health.finding import Finding
 from crm.health.remedy import Remedy, Step
 from crm.health.status.copy_findings import finding
 from crm.policy.model import ClusterState, Node
+from crm.policy.reasons.words import listed
 from crm.policy.replicas import copies, folders, lifetime, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
 
 _CORRECT: Final = Step("Correct that. The files are tried again by themselves.")
 """It does not advise --exclude, because any such file may be a part of a store."""
+_CALM: Final = Step("To see which databases the mirror can carry", "crm help reference/folders")
+_OF_BUSY_STORES: Final = (mirror_attributes.MOVABLE, mirror_attributes.NO_MOMENT)
+MAX_NAMED: Final = 3
 
 
-def warnings(data: Copies) -> Iterator[Finding]:
+def warnings(data: Copies, about: StatusAnswer) -> Iterator[Finding]:
     if data.agent != records.FOLDERS:
         return
     if reason := without_source(data):
         yield finding(data, Code.REPLICA_BEHIND, reason, choice(data), condition="no-source")
-    yield from _stores(data)
+    stores = folders.stores(data.name, data.running)
+    move = _move(data, stores[0], about) if stores else None
+    if stores:
+        yield _of_stores(data, stores, move)
     primary = next((node.name for node in data.primaries), "NODE")
     for node in data.running:
         names = (
@@ -52,16 +61,9 @@ def warnings(data: Copies) -> Iterator[Finding]:
                 yield finding(data, Code.FOLDER_EMPTIED, reason, remedy, node=node.name, item=path)
         if trouble:
             role = "primary" if node in data.primaries else "spare"
-            yield finding(
-                data,
-                Code.FILES_NOT_COPIED,
-                f"{node.name} {trouble}",
-                next(
-                    (_move(data, each) for each in folders.stores(data.name, data.running) if each in trouble), _CORRECT
-                ),
-                node=node.name,
-                condition=role,
-            )
+            is_busy = any(node.attributes.get(each.format(data.name)) for each in _OF_BUSY_STORES)
+            cure = Remedy(*filter(None, (move, _CALM))) if stores and is_busy else _CORRECT
+            yield finding(data, Code.FILES_NOT_COPIED, f"{node.name} {trouble}", cure, node=node.name, condition=role)
         if reload:
             remedy = Step("Correct the changed file. That reloads the service again.")
             yield finding(
@@ -69,20 +71,23 @@ def warnings(data: Copies) -> Iterator[Finding]:
             )
 
 
-def _stores(data: Copies) -> Iterator[Finding]:
-    """Yield findings without a node, so that an acceptance outlasts a failover."""
-    named = {mirror_attributes.name_store(path): path for path in folders.stores(data.name, data.running)}
-    for item, path in named.items():
-        reason = f"{item} is a store that stays open to be rewritten or appended to. {mirror_attributes.STORE_RISK}"
-        if data.store_holder:
-            reason += ". So no spare takes over after a crash, until you accept that risk"
-        found = finding(data, Code.STORE_IN_MIRROR, reason, _move(data, path), item=item)
-        yield replace(found, remedy=Remedy(_move(data, path), Step("To accept the risk", Accept(found.id))))
+def _of_stores(data: Copies, stores: Sequence[str], move: Step | None) -> Finding:
+    """Return one finding without a node or a file, so that an acceptance outlasts a failover and each new file."""
+    reason = f"the mirror carries embedded databases: {listed(stores, MAX_NAMED)}. {mirror_attributes.STORE_RISK}"
+    if data.store_holder:
+        reason += ". A spare has no whole copy of them yet, so no spare takes over after a crash"
+    accept = Step("To accept that", Accept(folders.store_finding(data.clone.id)))
+    found = finding(data, Code.STORE_IN_MIRROR, reason, Remedy(*filter(None, (move, accept))))
+    return replace(found, other_names="\n".join((*stores, *map(mirror_attributes.name_store, stores))))
 
 
-def _move(data: Copies, store: str) -> Step:
+def _move(data: Copies, store: str, about: StatusAnswer) -> Step | None:
+    """Return the step onto a volume; None unless there are two nodes, and each is known to have DRBD."""
+    rows = (about.conditions.get(node.name, ()) for node in data.running)
+    if len(data.running) != 2 or not all(any(Result.of(row).has_drbd for row in each) for each in rows):
+        return None
     roots, units = (claims.words(data.parameters.get(each, "")) for each in ("paths", "units"))
-    return Step("Move the store out of the mirrored folder, to DRBD", mirror_attributes.move_of(store, roots, units))
+    return Step("To lose no flushed write, use a volume", mirror_attributes.move_of(store, roots, units))
 
 
 def losses(state: ClusterState) -> dict[str, Loss]:
@@ -97,7 +102,7 @@ def losses(state: ClusterState) -> dict[str, Loss]:
 def remedy_for(data: Copies, node: Node) -> Step | Remedy:
     """Return what helps a spare that is behind."""
     if node in _waiting_for_store(data):
-        return Remedy(Step("Repair the primary. It has the whole database."), *_going_on(data, node))
+        return Remedy(Step("Repair the primary. It has the whole database."), _going_on(data, node))
     match folders.condition(data.name, node):
         case Condition.FULL:
             return Step(f"Make room on {node.name}. It catches up by itself.")
@@ -142,10 +147,9 @@ def _last_primary(data: Copies) -> str:
 
 
 def outlook(data: Copies) -> Iterator[Step]:
-    """Yield why the spares of a sound primary would not replace it after a crash, and how to change that."""
+    """Yield why the spares of a sound primary would not replace it after a crash."""
     if data.store_holder and data.can_hand_over:
         yield Step(f"{data.clone.id}: no spare takes over after a crash, because it {folders.MAY_BE_DAMAGED}.")
-        yield from _accepting(data, "To accept that risk")
 
 
 def choice(data: Copies) -> Remedy:
@@ -153,25 +157,19 @@ def choice(data: Copies) -> Remedy:
         back = Step(f"Let {data.clone.id} run on {data.store_holder} again. It then serves its own database by itself.")
         if any(node.name == data.store_holder for node in data.running):  # It has lost files.
             back = Step("To go on with the last primary's own database", _choose(data, data.store_holder))
-        return Remedy(back, *_going_on(data, held[0]))
+        return Remedy(back, _going_on(data, held[0]))
     text = "Bring the newest copy back. Or choose one: the command shows the differences first, and they are set aside"
     return Remedy(Step(text, _choose(data, "NODE")))
 
 
 def _waiting_for_store(data: Copies) -> list[Node]:
-    """Return the spares that only an unaccepted store keeps from serving."""
+    """Return the spares that only the lack of a moment keeps from serving."""
     entitled = (node for node in data.running if folders.condition(data.name, node) is Condition.ENTITLED)
     return [node for node in entitled if data.waits_for_store(node)]
 
 
-def _going_on(data: Copies, node: Node) -> Iterator[Step]:
-    yield Step(f"To go on with the copy of {node.name} this time", _choose(data, node.name))
-    yield from _accepting(data, "To accept the risk, also for later crashes")
-
-
-def _accepting(data: Copies, text: str) -> list[Step]:
-    """Return the step that accepts one store, which counts for all. The spares may not have heard of any yet."""
-    return [Step(text, Accept(each)) for each in folders.store_findings(data.clone.id, data.name, data.running)[:1]]
+def _going_on(data: Copies, node: Node) -> Step:
+    return Step(f"To go on with the copy of {node.name}", _choose(data, node.name))
 
 
 def _deciding(data: Copies, node: str) -> Remedy:

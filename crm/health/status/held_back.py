@@ -48,7 +48,7 @@ def coming(about: StatusAnswer, findings: Iterable[Finding], accepted: Collectio
     is_upgrading = any(is_older(each, SINCE) for each in about.releases.values())
     for each in findings if is_upgrading else ():
         is_stay = (each.code, each.condition) == (Code.STATE_LEFT_BEHIND, Unmet.STATE_STAYS)
-        if (is_stay or each.code is Code.STORE_IN_MIRROR) and not (each.accepted or each.id in accepted):
+        if is_stay and not (each.accepted or each.id in accepted):
             text = f"From {SINCE} on, {each.item} can keep {each.subject} from failing over, until you decide about it."
             yield Finding(Code.MIXED_VERSIONS, Level.NOTICE, each.subject, text, each.remedy, item=each.item)
 

@@ -10,7 +10,6 @@ from crm.admin.verbs.constraints.bans import read_bans
 from crm.admin.verbs.replicas import replication
 from crm.api.status_answer import NO_DAEMON, KnownNode, StatusAnswer
 from crm.cib import xml
-from crm.cib.records import acceptances
 from crm.health.checks.results import Results
 from crm.health.row import Health
 from crm.health.status import (
@@ -43,6 +42,7 @@ from crm.policy.model import (
 from crm.policy.options import health_colours
 from crm.policy.reasons.facts import without_stamps
 from crm.policy.reasons.outcomes import outcome
+from crm.policy.replicas import accepted_stores
 from crm.policy.state import unpack
 from crm.policy.values import parse_score, show_score
 lazy from crm.health.status import causes  # It loads the whole policy engine.
@@ -82,7 +82,7 @@ def of_state(
     found = notices.read(state, about, quorate=quorate, live=live)
     spares = tuple(last_served.spares(state, about, results))
     drills = () if about.restricted else last_served.failed_drills(state, spares, results)
-    found, accepted = (*found, *conditions.read(results, found), *drills), acceptances.read(cib, now)
+    found, accepted = (*found, *conditions.read(results, found), *drills), accepted_stores.read_acceptances(state)
     status = ClusterStatus(
         name=state.options.cluster_name or about.cluster,
         here=about.node,

@@ -86,11 +86,9 @@ class Copies:
 
     @cached_property
     def store_holder(self) -> str:
-        """The only node that has the stores of a mirror whole, unless a person has accepted that risk; or ""."""
+        """The only node that has the stores of a mirror whole, because a spare has no moment of them; or ""."""
         record = keepers.record_of(self.state, self.name) if self.agent == records.FOLDERS else None
-        if record is None or not record.open_store or folders.accepts_stores(self.state, self.clone.id, self.name):
-            return ""
-        return record.primary
+        return record.primary if record and record.open_store else ""
 
     @property
     def can_hand_over(self) -> bool:
@@ -181,7 +179,7 @@ class Copies:
         if found.progress.is_safe and self.waits_for_store(node):
             return Reading(Progress.BEHIND, folders.MAY_BE_DAMAGED)
         if found.progress.is_safe and self.primaries and self.store_holder:
-            text = "follows the primary, but would not take over after a crash, because of an embedded database"
+            text = "follows the primary, but would not take over after a crash, because it has no whole database yet"
             return replace(found, text=text)
         return found
 

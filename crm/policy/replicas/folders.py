@@ -74,16 +74,14 @@ def stores(name: str, nodes: Iterable[Node]) -> list[str]:
     return sorted(found)
 
 
-def store_findings(clone: str, name: str, nodes: Iterable[Node]) -> list[str]:
-    """Return the ids of the findings about the stores of a mirror."""
-    items = dict.fromkeys(map(name_store, stores(name, nodes)))
-    return [acceptances.id_of(STORE_CODE, clone, item=each) for each in items]
+def store_finding(clone: str) -> str:
+    """Return the id of the one finding about the stores of a mirror."""
+    return acceptances.id_of(STORE_CODE, clone)
 
 
-def accepts_stores(state: ClusterState, clone: str, name: str) -> bool:
-    """Return whether a person has accepted any store of a mirror. An acceptance of 0.6.0 names only its finding."""
-    accepted = acceptances.read(state.cib, state.now).keys() & store_findings(clone, name, state.nodes)
-    return bool(accepted) or acceptances.covers(state.cib, clone, state.now)
+def former_store_findings(clone: str, name: str, nodes: Iterable[Node]) -> list[str]:
+    """Return the ids that 0.6.0 had instead, one for each store."""
+    return [acceptances.id_of(STORE_CODE, clone, item=name_store(each)) for each in stores(name, nodes)]
 
 
 def loss(name: str, primary: Node) -> Loss | None:

@@ -1,6 +1,5 @@
 """Implement `crm cluster accept` and `unaccept`."""
 
-import time
 from collections.abc import Mapping, Sequence
 from typing import Annotated
 
@@ -10,8 +9,9 @@ from crm.shell.cluster.level import app
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 lazy from crm.admin.commands.findings import Accept, Unaccept
-lazy from crm.cib.records import acceptances
+lazy from crm.admin.verbs.resources import state_in
 lazy from crm.health.finding import Finding
+lazy from crm.policy.replicas import accepted_stores
 lazy from crm.shell.changes import carry_out
 
 Words = Annotated[
@@ -57,7 +57,7 @@ def _faults(shell: Shell) -> dict[str, Finding]:
 
 
 def _accepted(shell: Shell) -> dict[str, None]:
-    return dict.fromkeys(acceptances.read(shell.live.query_cib(), int(time.time())))
+    return dict.fromkeys(accepted_stores.read_acceptances(state_in(shell.live.query_cib())))
 
 
 def _one(findings: Mapping[str, Finding | None], words: Sequence[str], kind: str) -> str:
@@ -65,7 +65,11 @@ def _one(findings: Mapping[str, Finding | None], words: Sequence[str], kind: str
     fitting = {
         name: each
         for name, each in findings.items()
-        if words and all(word and word in (name, *(each.identity if each else ())) for word in words)
+        if words
+        and all(
+            word and word in (name, *((*each.identity, *each.other_names.splitlines()) if each else ()))
+            for word in words
+        )
     }
     if len(fitting) == 1:
         return next(iter(fitting))

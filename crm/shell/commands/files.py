@@ -122,6 +122,8 @@ def describe(service: str, kept: Kept, rows: list[dict[str, Any]], *, whole: boo
         yield from table([("KEPT", "NODE", "PLACE", "OWNER", "MODE", "SIZE", "PATH"), *map(_cells, rows)])
     if (more := kept.count() - len(rows)) and rows:
         yield f"  and {more} more; -n prints more, and a path selects some"
+    if any(each.get("database") for each in rows):
+        yield "The files of a database are restored and discarded only together. One of their paths names all."
     if kept.holders:
         yield f"To put files back:  crm files restore {service} PATH...   (or --aside, --mass, --since TIME)"
 
@@ -173,7 +175,8 @@ def _cells(row: Mapping[str, Any]) -> tuple[str, ...]:
     size, end = (
         (size_text(row["size"]), "") if row["kind"] == "file" else (row["kind"], "/" * (row["kind"] == "folder"))
     )
-    return _time(row["kept"]), row["node"], _WHY[row["why"]], row["owner"], row["mode"], size, row["path"] + end
+    place = _WHY[row["why"]] + ", database" * bool(row.get("database"))
+    return _time(row["kept"]), row["node"], place, row["owner"], row["mode"], size, row["path"] + end
 
 
 def _time(seconds: float) -> str:

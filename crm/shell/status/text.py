@@ -94,7 +94,11 @@ def _lines(session: Session, words: Sequence[str]) -> list[str]:
         *(f"  {why_absent(status, node)}." for node in absent(status) if fencing_of(status, node)),
         *(line for notice in others for line in _notice(notice)),
         *(f"  {line}" for line in migrations.under_way(state.all_resources)),
-        *(f"  {each.resource}: {each.node} {each.in_full}" for each in status.standbys if not each.endangers),
+        *(
+            f"  {each.resource}: {each.node} {each.in_full}"
+            for each in status.standbys
+            if each.copying or not each.endangers
+        ),
         *(f"  {line}" for line in containers.describe(status.containers)),
         *(f"  {line}" for line in last_served.sentences(status.spares)),
     ]

@@ -22,12 +22,10 @@ from agents.common.formats import mirror_attributes
 from agents.common.ipc.errors import ApiError
 from agents.common.secrecy import covered
 from agents.runner.systemd.units import unit_name
-from agents.storage.drbd.facts import Order
 from agents.storage.mirror.scope import is_within
 from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.replicas import catching_up
-from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.policy.reasons.words import listed
@@ -234,7 +232,7 @@ def _on_volume_or_mirror(
     has_volume = bool(given.folders) or any(of_service(cib, each.name) for each in own)
     if not folders or (_has_mirror(cib, own, typed) and not (has_volume or proposal.names_store)):
         return adopt.plan(target, configuration, wish, given)
-    if not has_volume and (lacks := list(_without_drbd(target, cib, proposal.hosts))):
+    if not has_volume and (lacks := list(disks.list_obstacles(target, cib, proposal.hosts))):
         work = adopt.plan(target, configuration, replace(wish, folders=replace(wish.folders, lacks_volume=True)), given)
         return replace(work, facts=(f"--data would lose no flushed write, but {'; '.join(lacks[:2])}",))
     return _on_volume(
@@ -264,16 +262,6 @@ def _on_volume(
         raise WizardError(error.title, (*error.problems, *([] if proposal.names_store else [mirror]))) from None
 
 
-def _without_drbd(target: Target, cib: _Element, hosts: Sequence[str]) -> Iterator[str]:
-    """Yield why these nodes cannot have any volume."""
-    if len(hosts) != 2:
-        yield "a volume has two nodes; expected --node NODE --node NODE"
-    elif not state_in(cib).options.fencing_enabled:
-        yield "fencing is off"
-    else:
-        yield from (f"{node}: {each}" for node in hosts for each in disks.inspect(target, node, Order("any")).problems)
-
-
 def _cannot_follow(names: Sequence[str], causes: Sequence[str], safe: str, line: Callable[..., str]) -> WizardError:
     without = line(*(word for each in names for word in ("--leave", each)))
     return WizardError(
@@ -292,7 +280,7 @@ def _line(wish: ProtectRequest, data: DataRequest, leave: LeaveRequest, *more: s
 
 def _with_options(risk: Risk, wish: ProtectRequest) -> Risk:
     """Keep the address and the checks in the command that a store needs instead."""
-    if risk.code is not RiskCode.STORE_IN_MIRROR or risk.safe == mirror_attributes.STORE_GUIDE:
+    if risk.code is not RiskCode.STORE_IN_MIRROR or risk.safe in ("", mirror_attributes.STORE_GUIDE):
         return risk
     options = command_line(replace(wish, folders=FolderRequest()).words)
     return replace(risk, safe=covered(f"{risk.safe} {options}".rstrip()))

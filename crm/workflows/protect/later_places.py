@@ -113,7 +113,7 @@ def _of_place(proposal: Proposal, path: str) -> str:
 
 def _of_files(stocks: Mapping[str, Stock], home: str, path: str) -> str:
     if stores := [each for each in inventory.stores(stocks) if is_within(each, path)]:
-        return f"{stores[0]} is an embedded database, which a mirror cannot keep whole"
+        return f"{stores[0]} is an embedded database, of which a mirror can lose the last writes"
     if others := [node for node, each in stocks.items() if node != home and each.contents[path].files]:
         return f"there are files on {listed(others)}, too"
     if stocks[home].contents[path].size > MAX_BYTES:

@@ -65,6 +65,7 @@ def test_ordinary_use_raises_no_needless_finding_and_all_fail_over(capsys: pytes
         assert with_store <= {f"{each}-folders" for each in (*expected, "apache2", "kea-dhcp4-server")}
 
         units = " ".join(each.service for each in (*of_the_page, *STRANGERS.values()))
+        assert "store=open" not in hosts.sh("n1", "cibadmin -Q"), hosts.sh("n1", "crm status", None)
         hosts.ask("crash", node="n1")
         wait_for(lambda: "OFFLINE: [ n1 ]" in hosts.sh("n2", "crm status", None), "the fencing", 120)
         hosts.wait_idle("n2")

@@ -13,6 +13,8 @@ pytestmark = [pytest.mark.integration, pytest.mark.extended, pytest.mark.needs("
 BUSY_STORE = """
 import itertools, os, time
 file = os.open("/srv/shop/table", os.O_RDWR | os.O_CREAT)
+for _ in range(0 if os.fstat(file).st_size else 1000):  # That is too much for a pause.
+    os.write(file, b"\\1" * (1 << 20))
 for number in itertools.count():
     os.pwrite(file, b"row %09d" % number, 0)
     time.sleep(0.002)
@@ -100,11 +102,12 @@ def test_resting_keepers_answer_a_planned_move_and_send_a_new_file() -> None:
         shop.until("n1", "grep new /srv/shop/upload")
 
 
-def test_a_busy_store_moves_as_planned_but_its_old_copy_does_not_serve() -> None:
+def test_a_store_without_moments_moves_as_planned_but_its_old_copy_does_not_serve() -> None:
     with site(2, "/usr/bin/python3 /srv/store.py") as shop:
         shop.sh("n1", "crm --force -w resource param shop-files set max_lag 10")
-        barred = "crm status | tr -s '\\n ' ' ' | grep '{} lacks .*/srv/shop/table, and would not take over'"
+        barred = "crm status | tr -s '\\n ' ' ' | grep '{} lacks .*/srv/shop, and would not take over'"
         shop.until("n1", barred.format("n2"))
+        shop.until("n1", "crm status | grep 'cannot take a moment'")
         shop.sh("n1", "crm --force cluster accept store-in-mirror /srv/shop/table")
         shop.sh("n1", "crm resource switchover shop --timeout 300")
         assert shop.place("shop") == "n2" and "shop-files-loss" not in shop.sh("n2", "cibadmin -Q")

@@ -1,12 +1,11 @@
 """An SQLite database appears in a mirror that had none, and the primary loses its power."""
 
-import json
-
 import pytest
 from conftest import make_labs, web_service
 from test_folders import Shop
+from test_folders_failover import cut
 
-pytestmark = [pytest.mark.integration, pytest.mark.extended, pytest.mark.needs("root", "namespaces", "rsync")]
+pytestmark = [pytest.mark.integration, pytest.mark.extended, pytest.mark.needs("root", "namespaces", "rsync", "nft")]
 APPLICATION = """
 import glob, os, sqlite3, time
 databases = {}
@@ -32,18 +31,12 @@ def says(shop, node, command, words):
     shop.until(node, f"crm {command} 2>&1 | tr -s '\\n ' ' ' | grep '{words}'")
 
 
-def crash_and_see_it_wait(shop, primary, spare):
-    says(shop, spare, "status", "no spare takes over after a crash")
-    shop.ask("crash", node=primary)
-    says(shop, spare, "why shop", f"no copy may serve: {spare} may have an old or corrupt copy")
-    shop.wait_idle(spare)
-    assert not shop.places("shop")
-
-
-def remedy(shop, node, words):
-    findings = json.loads(shop.sh(node, "crm status --json", None))["findings"]
-    (lines,) = (each["remedy"].splitlines() for each in findings if each["code"] == "replica-behind")
-    return next(each.partition(":  ")[2] for each in lines if words in each)
+def await_moment(shop, primary, spare, rows):
+    """The spare's files are only copied, because a reader of the database would change them."""
+    shop.until(primary, "crm status | grep store-in-mirror")
+    copied = ROWS.replace("/srv/shop/", "/run/copy/")
+    shop.until(spare, f"rm -rf /run/copy; cp -a /srv/shop /run/copy; {copied} | grep -x {rows}")
+    shop.until(spare, "! cibadmin -Q | grep store=open")
 
 
 @pytest.fixture
@@ -61,40 +54,40 @@ def shop():
         yield made
 
 
-def test_planned_moves_go_on_and_a_crash_waits_for_the_primary(shop):
+def test_a_crash_fails_over_unasked_and_the_later_rows_come_back_as_a_whole(shop):
     first, second = shop.roles()
-    write(shop, first)
-    says(shop, first, "rehearse", "may have an old or corrupt copy")
     write(shop, first)
     shop.sh(first, "crm resource switchover shop --timeout 300")
     assert shop.roles() == (second, first)
     write(shop, second)
-    shop.sh(first, f"crm -w node standby {second}; crm -w node online {second}")
-    assert shop.roles() == (first, second)
-    write(shop, first)
-    crash_and_see_it_wait(shop, first, second)
-    shop.ask("power-on", node=first)
-    assert shop.roles() == (first, second)
-    assert shop.sh(first, ROWS) == "4"
-    says(shop, second, "status", "no spare takes over after a crash")
-    shop.sh(first, "crm cluster stop")
-    shop.wait(lambda: shop.places("shop") == [second], "shop has not moved")
-    assert shop.sh(second, ROWS) == "4"
+    await_moment(shop, second, first, 2)
+    assert "--data" not in shop.sh(first, "crm cluster health", None)
+    shop.sh(first, "crm cluster accept store-in-mirror /srv/shop/a.db")
+    cut(shop, first, "tcp sport 5470")
+    write(shop, second)
+    shop.ask("crash", node=second)
+    shop.wait(lambda: shop.places("shop") == [first], "shop does not run")
+    assert shop.sh(first, ROWS) == "2"
+    shop.sh(first, "nft delete table ip cut")
+    shop.ask("power-on", node=second)
+    says(shop, first, "files list shop --aside", "set aside, database.*a.db-wal")
+    write(shop, first, "a")
+    write(shop, first, "a")
+    restore = "crm files restore shop /srv/shop/a.db-wal --aside --overwrite 2>&1"
+    assert "stop the service first" in shop.sh(first, restore, 1)
+    shop.sh(first, f"crm --force -w resource stop shop; {restore}")
+    assert shop.sh(first, ROWS) == "3"
 
 
-@pytest.mark.parametrize("words", ["To accept the risk", "To go on with the copy"])
-def test_a_person_lets_the_spare_serve_while_the_primary_is_dead(shop, words):
+def test_a_spare_that_has_no_moment_waits_for_a_person(shop):
     first, second = shop.roles()
+    cut(shop, second, "tcp sport 5470")
     write(shop, first)
-    crash_and_see_it_wait(shop, first, second)
-    shop.sh(second, remedy(shop, second, words).replace("crm ", "crm --force ", 1))
-    shop.wait(lambda: shop.places("shop") == [second], "shop does not run")
-
-
-def test_an_acceptance_in_advance_holds_for_later_stores(shop):
-    first, second = shop.roles()
-    shop.sh(first, "crm protect shop --folder /srv/shop --accept store-in-mirror")
-    write(shop, first)
-    shop.until(first, "crm configure show | grep store=open")
+    says(shop, first, "status", "no spare takes over after a crash")
+    shop.sh(first, "crm cluster accept store-in-mirror")
     shop.ask("crash", node=first)
+    says(shop, second, "why shop", f"no copy may serve: {second} may have an old or corrupt copy")
+    shop.wait_idle(second)
+    assert not shop.places("shop")
+    shop.sh(second, f"crm --force protect shop --source {second}")
     shop.wait(lambda: shop.places("shop") == [second], "shop does not run")

@@ -44,7 +44,8 @@ def test_a_database_that_is_closed_at_the_moment_is_mirrored_only_by_the_name_of
     create = 'import sqlite3; sqlite3.connect("/var/lib/rows/rows.db").execute("create table t (a)")'
     site.sh("n1", f"systemctl start rows && /usr/bin/python3 -c '{create}'")
     said = site.sh("n1", "crm --force protect rows --as-proposed", 1)
-    assert "/var/lib/rows/rows.db" in said and said.index("--data /var/lib/rows") < said.index("--accept store-in")
+    assert "/var/lib/rows/rows.db" in said and "--accept store-in-mirror" in said
+    assert "a few seconds" in said and "--data /var/lib/rows" not in said  # The nodes of a lab have no DRBD.
     assert "rows" not in site.sh("n1", "crm configure show")
     assert "n2 has a copy of /var/lib/rows" in site.sh("n1", "crm protect rows --accept store-in-mirror")
     site.sh("n1", "crm unprotect rows")

@@ -58,6 +58,9 @@ class Node:
         found = (each for each in (self.disk / "state" / part).rglob("*") if each.is_symlink() or each.is_file())
         return {each.name: str(each.readlink()) if each.is_symlink() else each.read_text() for each in found}
 
+    def shelved_names(self, part: str) -> list[str]:
+        return [each.name for each in (self.disk / "state" / part).rglob("*") if each.is_file()]
+
 
 class Inside:
     def __init__(self, name: str, keys: str) -> None:
@@ -132,6 +135,19 @@ class Inside:
             self._copy.note(stores=list(names))
         return list(self._copy.notes.stores)
 
+    def has_moment_after(self, spare: str, time_s: float) -> bool:
+        assert isinstance(self._role, Source)
+        standing = self._role.standing(spare)
+        return bool(standing.whole) and standing.outdated_since > time_s
+
+    def is_torn(self, spare: str) -> bool:
+        assert isinstance(self._role, Source)
+        self._copy.note(written=self._copy.notes.stores)
+        return self._role.progress()[spare].is_torn
+
+    def peak_mib(self) -> float:
+        return int(Path("/proc/self/status").read_text().partition("VmHWM:")[2].split()[0]) / 1024
+
     def warns(self, now: float = 0) -> bool:
         """Review the files that are set aside, as the keeper does."""
         store, rotations = Trash(SCOPE, self._copy.home), self._copy.rotations
@@ -159,7 +175,12 @@ class Inside:
         return subprocess.check_output(["sh", "-ec", script], text=True, stdin=subprocess.DEVNULL)
 
     def cpu_s(self) -> float:
-        return sum(os.times()[:4])
+        helpers = (pid for each in Path("/proc/self/task").glob("*/children") for pid in each.read_text().split())
+        ticks = 0
+        for pid in helpers:
+            with suppress(OSError):
+                ticks += sum(map(int, Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[11:15]))
+        return sum(os.times()[:4]) + ticks / os.sysconf("SC_CLK_TCK")
 
 
 if __name__ == "__main__":

@@ -77,6 +77,7 @@ class Link:
         server = context.protocol == ssl.PROTOCOL_TLS_SERVER
         self._tls = context.wrap_socket(plain, server_side=server, do_handshake_on_connect=False)
         self._received = bytearray()
+        self.received_bytes = 0
 
     def dial(self, address: Any) -> None:
         self._tls.connect(address)
@@ -171,6 +172,7 @@ class Link:
         if not (block := self._tls.recv(_BLOCK)):
             raise ConnectionResetError("the connection has ended")
         self._received += block
+        self.received_bytes += len(block)
 
     def _frame(self) -> bytes | None:
         if len(self._received) < _LENGTH.size:

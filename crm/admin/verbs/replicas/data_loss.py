@@ -15,7 +15,7 @@ from crm.admin.verbs.resources import state_in
 from crm.cib import claims
 from crm.cib.settings import Reader
 from crm.policy.model import Clone, ClusterState, Node, Primitive
-from crm.policy.replicas import copies, drbd_bans, folders, holds, records
+from crm.policy.replicas import copies, drbd_bans, holds, records
 from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.records import Progress
 
@@ -72,11 +72,6 @@ def of_promotion(data: Copies, node: Node) -> str:
     # Before the first promotion every standby is disconnected. A stopped instance has no score that could tell more.
     judged = data.agent == records.PGSQL or (node in data.running and data.agent not in records.SILENT)
     return f"{state}. {lost}" if judged and reading.progress is Progress.BEHIND else ""
-
-
-def is_accepted(data: Copies, node: Node, root: _Element) -> bool:
-    """Return whether an edit accepts the store for which a spare waits. That names the risk of its promotion."""
-    return data.waits_for_store(node) and folders.accepts_stores(state_in(root), data.clone.id, data.name)
 
 
 def unprotected(base: _Element, root: _Element) -> str:

@@ -38,6 +38,10 @@ class Standby:
     """Age of that measurement."""
     lag_s: int | None = field(default=None, compare=False)
     """At that measurement, the standby had all changes that were older than this."""
+    moment_s: int | None = field(default=None, compare=False)
+    """The same for the embedded databases of a mirror."""
+    copying: str = field(default="", compare=False)
+    """How far a first copy is. It is no part of `text`, because an alert must not change with it."""
 
     @property
     def endangers(self) -> bool:
@@ -52,8 +56,11 @@ class Standby:
     @property
     def in_full(self) -> str:
         """The text with the numbers of the last measurement."""
+        if self.copying:
+            return f"{self.text} (first copy: {self.copying})"
         if self.lag_s is not None:
-            return f"{self.text} (lag: up to {self.lag_s} s{self.lag_age})"
+            databases = "" if self.moment_s is None else f", of the databases {self.moment_s} s"
+            return f"{self.text} (lag: up to {self.lag_s} s{databases}{self.lag_age})"
         if self.lag_bytes is None:
             return self.text
         return f"{self.text} (lacked {size_text(self.lag_bytes)} {self.age_s} s ago)"
@@ -92,7 +99,17 @@ def _measured(standby: Standby, record: str, now_s: int) -> Standby:
     if last is None:
         return standby
     text = f"{standby.text} ({last.problem.rstrip('.')})" if last.problem else standby.text
-    return replace(standby, text=text, lag_bytes=last.lag_bytes, lag_s=last.lag_s, age_s=max(0, now_s - last.at_s))
+    age_s, copying = max(0, now_s - last.at_s), _first_copy(last.first_copy)
+    standby = replace(standby, lag_bytes=last.lag_bytes, lag_s=last.lag_s, moment_s=last.moment_s)
+    return replace(standby, text=text, age_s=age_s, copying=copying)
+
+
+def _first_copy(record: str) -> str:
+    if (found := replication_lag.first_copy_in(record)) is None:
+        return ""
+    text = f"{found.files} of {found.all_files} files, {size_text(found.size)} of {size_text(found.whole_size)}"
+    left = f"{found.left_s} s" if found.left_s < 120 else f"{round(found.left_s / 60)} min"
+    return text if found.left_s < 0 else f"{text}, about {left} left"
 
 
 def size_text(count: int) -> str:

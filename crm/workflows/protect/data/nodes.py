@@ -1,15 +1,18 @@
 """Lets the nodes run the steps of `agents.storage.drbd`."""
 
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from contextlib import ExitStack
 from dataclasses import replace
 from typing import Any
+
+from lxml.etree import _Element
 
 from agents.common.formats.step_values import known
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.storage.drbd.facts import Gauge, Host, Order, Progress
 from crm.admin.verbs.replicas.replication import size_text
+from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
 from crm.workflows.driver.plan import Run
 from crm.workflows.protect.nodes import call
@@ -18,6 +21,16 @@ from crm.workflows.steps import orders
 
 def inspect(target: Target, node: str, order: Order) -> Host:
     return Host.of(_look(target, node, "inspect", order))
+
+
+def list_obstacles(target: Target, cib: _Element, hosts: Sequence[str]) -> Iterator[str]:
+    """Yield why these nodes cannot have any volume."""
+    if len(hosts) != 2:
+        yield "a volume has two nodes; expected --node NODE --node NODE"
+    elif not state_in(cib).options.fencing_enabled:
+        yield "fencing is off"
+    else:
+        yield from (f"{node}: {each}" for node in hosts for each in inspect(target, node, Order("any")).problems)
 
 
 def measure(target: Target, node: str, name: str) -> Gauge:

@@ -42,6 +42,7 @@ from crm.policy.replicas.copies import Copies
 from crm.policy.replicas.keepers import record_of
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect import cron_jobs, final_check, problems
+from crm.workflows.protect.data import nodes as volumes
 from crm.workflows.protect.folders import inventory, resources
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import Mirror
@@ -92,12 +93,11 @@ class Arrangement:
         return Scope.of(self.scope.roots, self.scope.excluded).digest
 
     def warning_in(self, work: Work) -> Work:
-        """Return a plan that also has the risks of the new folders, and warns of the stores in the others."""
+        """Return a plan that also has the risks of the new folders."""
         added = [each for each in self.stores if Scope(self.new).root_of(each)]
-        texts = (_of_stores([each]) for each in self.stores if each not in added)
         risks = (*work.risks, *self._named_risks(added))
         offered = (self._risk_of_stores(self.stores),) if self.scope.roots and not added else ()
-        return replace(work, warnings=(*work.warnings, *texts), risks=risks, offered=offered)
+        return replace(work, risks=risks, offered=offered)
 
     def _named_risks(self, stores: Sequence[str]) -> Iterator[Risk]:
         if self.new and not self.is_fenced:
@@ -111,13 +111,16 @@ class Arrangement:
 
     def _risk_of_stores(self, stores: Sequence[str]) -> Risk:
         """Without stores, it is the risk of one that appears later."""
-        text, safe = f"A store may appear in the mirror. {mirror_attributes.STORE_RISK}.", ""
-        if stores:
-            text = _of_stores(stores) + " A volume needs DRBD on two nodes: crm help guide/data." * self.lacks_volume
-            safe = mirror_attributes.move_of(stores[0], self.scope.roots, self.mirror.listed("units"))
-        items = dict.fromkeys(map(mirror_attributes.name_store, stores)) or ("",)
-        findings = (Identity(Code.STORE_IN_MIRROR, self.mirror.clone, item=each).id for each in items)
-        return Risk(RiskCode.STORE_IN_MIRROR, self.mirror.service, text, safe, tuple(findings), self.mirror.clone)
+        text = _of_stores(stores) if stores else f"An embedded database may appear. {mirror_attributes.STORE_RISK}."
+        safe = self._move_of(stores[0]) if stores else ""
+        finding = Identity(Code.STORE_IN_MIRROR, self.mirror.clone).id
+        return Risk(RiskCode.STORE_IN_MIRROR, self.mirror.service, text, safe, (finding,))
+
+    def _move_of(self, store: str) -> str:
+        """Return the command that puts a store on a volume; "" if these nodes cannot have one."""
+        if self.lacks_volume:
+            return ""
+        return mirror_attributes.move_of(store, self.scope.roots, self.mirror.listed("units"))
 
     def assume(self, configuration: Configuration, now_s: int) -> None:
         """Change a configuration and its status to what they are after `prepare`."""
@@ -181,21 +184,18 @@ class Arrangement:
         found = replication.read(state_of(target), StatusAnswer.ask(target))
         spares, paths = [each for each in found if each.instance == self.mirror.id], ", ".join(self.scope.roots)
         done = (f"{each.node} has a copy of {paths}." for each in spares if each.progress.is_safe)
-        behind = (f"{each.node} {each.text}. See:  crm status" for each in spares if not each.progress.is_safe)
+        behind = (f"{each.node} {each.in_full}. See:  crm status" for each in spares if not each.progress.is_safe)
         loss = "A crash loses the files of the last moments, and a mirror is no backup."
         return Report(tuple(done), remaining=(*behind, *self.remaining, *self.risks, loss))
 
     @property
     def risks(self) -> list[str]:
-        """What a crash can do to each store, and what helps."""
-        return list(map(self._risk_of, self.stores))
-
-    def _risk_of(self, store: str) -> str:
-        risk = f"After a crash, the spare's copy of {store} can be old or damaged, because it is changed in place."
-        if self.lacks_volume:
-            return f"{risk} These nodes cannot have a volume, so keep a backup:  crm help guide/backup"
-        line = mirror_attributes.move_of(store, self.scope.roots, self.mirror.listed("units"))
-        return f"{risk} Keep a backup. If both nodes can have DRBD, a volume ends that risk:  {line}"
+        """What a crash can do to the stores, and what helps."""
+        if not self.stores:
+            return []
+        line = self._move_of(self.stores[0])
+        advice = f"A volume loses no flushed write:  {line}" if line else "These nodes cannot have a volume."
+        return [f"{_of_stores(self.stores)} {advice}"]
 
     def _cannot_start(self, state: ClusterState) -> bool:
         node = find_node(state, self.chosen)
@@ -294,7 +294,10 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderR
         return arrange(target, state, subject, wish.leading_to(private))
     if problems := list(choice.problems(state, online)):
         raise refusal(subject.name, problems)
-    return choice.applied_to(made, wish.found_in_use)
+    made = choice.applied_to(made, wish.found_in_use)
+    if made.stores and not made.lacks_volume:
+        return replace(made, lacks_volume=any(volumes.list_obstacles(target, state.cib, subject.nodes)))
+    return made
 
 
 def _begun(state: ClusterState, before: Mirror, subject: Subject, wish: FolderRequest) -> Arrangement:
@@ -492,7 +495,7 @@ def _copies(state: ClusterState, mirror: Mirror) -> Copies | None:
 
 
 def _of_stores(stores: Sequence[str]) -> str:
-    kind = "is a store" if len(stores) == 1 else "are stores"
+    kind = "is an embedded database" if len(stores) == 1 else "are embedded databases"
     return f"{listed(stores, MAX_NAMED)} {kind} in a mirror. {mirror_attributes.STORE_RISK}."
 
 

@@ -16,6 +16,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import TYPE_CHECKING, Any
+from xml.etree import ElementTree
 
 import recording
 from recording import Write
@@ -64,10 +65,19 @@ class Record:
 
 
 class Driver:
-    """`enter`: puts a thread into the network of the clients. `on_volume`: use the commands with --data."""
+    """`enter`: puts a thread into the network of the clients. `on_volume`: use the commands with --data.
+
+    `others`: the number of further mirrors in the lab.
+    """
 
     def __init__(
-        self, hosts: Hosts, applications: Sequence[Application], enter: Callable[[], None], *, on_volume: bool = False
+        self,
+        hosts: Hosts,
+        applications: Sequence[Application],
+        enter: Callable[[], None],
+        *,
+        on_volume: bool = False,
+        others: int = 0,
     ) -> None:
         self._hosts, self._applications, self._enter, self._on_volume = hosts, applications, enter, on_volume
         self._records = [
@@ -76,7 +86,7 @@ class Driver:
             for data, kind in each.clients.items()
         ]
         self._active, self._spare = hosts.lab.nodes
-        self._steps = 0
+        self._steps, self._others = 0, others
         self._stores: set[str] = set()
         self.report: list[str] = []
 
@@ -156,8 +166,8 @@ class Driver:
             self._active, self._spare, cut = self._spare, self._active, time.time()
             for record, until in zip(self._records, safe, strict=True):
                 record.at_risk = until, cut
-            self._await_service(cut, self._repair)
-        for each in (each for each in self._applications if each.intact and self._on_volume):
+            self._await_service(cut)
+        for each in (each for each in self._applications if each.intact):
             self._hosts.sh(self._active, each.intact)
         self._hosts.boot(self._spare)
         self._await_spare()
@@ -241,33 +251,9 @@ class Driver:
         self._await_file(self._spare, f"find {folders} -name {write.key}; grep -rlF {write.key} {folders}")
         return write
 
-    def _repair(self, record: Record) -> None:
-        """Do what the page tells a person, if a store keeps its application down. A damaged one ends its clients."""
-        if record.loss is not Loss.STORE:
-            return
-        name, service, status = record.application.name, record.application.service, self._status()
-        if any(
-            (each["subject"], each["condition"]) == (f"{service}-folders", "no-source") for each in status["findings"]
-        ):
-            if self._spare in self._hosts.fenced_since(record.at_risk[0]) and not status["activity"]:
-                self._note(f"cut{self._steps}: {name} WAITED with an old store, which was chosen by hand")
-                self._hosts.sh(self._active, f"crm --force protect {service} --source {self._active}", None)
-        elif (repair := page.commands(name, When.REPAIR)) and any(
-            (each["service"], each["node"]) == (service, self._active) for each in status["failures"]
-        ):
-            self._note(f"cut{self._steps}: {name} DID NOT START, and was repaired by hand")
-            self._hosts.sh(self._active, repair)
-        elif (intact := record.application.intact) and "DAMAGED" in self._hosts.sh(
-            self._active, f"! systemctl -q is-active {service} || ({intact}) || echo DAMAGED"
-        ):
-            self._note(f"cut{self._steps}: {name} HAS A DAMAGED STORE, and would need its backup")
-            self._records = [each for each in self._records if each.application is not record.application]
-
-    def _await_service(self, since: float, help_out: Callable[[Record], None] = lambda _: None) -> None:
+    def _await_service(self, since: float) -> None:
         def problem() -> str:
             waiting = [each for each in self._records if len(each.served(since)) < LEAST_WRITES]
-            for each in waiting:
-                help_out(each)
             return "\n".join(f"{each}: not served: {each.writes[-1:]}" for each in waiting)
 
         self._await(problem)
@@ -280,16 +266,17 @@ class Driver:
             copies = self._status()["standbys"]
             wanted = self._active, "current" if self._on_volume else "follows"
             good = [each for each in copies if (each["primary"], each["progress"]) == wanted]
-            return "" if len(good) == expected else f"not all copies follow {self._active}: {copies}"
+            return "" if len(good) == expected + self._others else f"not all copies follow {self._active}: {copies}"
 
         self._await(problem)
         self._hosts.wait_idle(self._active)
         states = f"systemctl is-active {' '.join(unit for each in self._applications for unit in each.units)}"
         assert set(self._hosts.sh(self._active, states, None).split()) == {"active"}
         assert set(self._hosts.sh(self._spare, states, None).split()) <= {"inactive", "failed"}
+        for each in ElementTree.fromstring(self._hosts.sh(self._active, "cibadmin -Q")).iter("nvpair"):
+            if each.get("name", "").endswith("-files-stores"):
+                self._stores.update(json.loads(each.get("value", "[]")))
         for each in self._status()["findings"]:
-            if each["code"] == "store-in-mirror":
-                self._stores.add(each["item"])
             self._note_once(f"finding: {each['code']} {each['subject']} {each['item'] or each['cause']}")
 
     def _await_file(self, node: str, search: str) -> None:

@@ -14,7 +14,7 @@ class Loss(StrEnum):
 
     NOTHING = "nothing"
     NEWEST = "the newest files"
-    STORE = "the embedded database"
+    STORE = "the last seconds"
 
 
 class When(StrEnum):
@@ -23,7 +23,6 @@ class When(StrEnum):
     EACH_NODE = "On each node"
     FIRST_NODE = "On alpha"
     WITH_VOLUME = "Or on alpha, with DRBD"
-    REPAIR = "On the surviving node"
 
 
 def commands(heading: str, when: When) -> str:

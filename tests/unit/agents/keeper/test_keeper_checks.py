@@ -109,7 +109,7 @@ WITH_OWN_TIME = {
 
 def test_no_keeper_has_a_time_besides_its_clock():
     top = Path(agents.__file__).parent
-    folders = ("keeper", "databases/postgresql", "databases/mariadb", "storage/mirror")
+    folders = ("keeper", "databases/postgresql", "databases/mariadb", "storage/mirror", "storage/mirror/databases")
     files = {path for each in folders for path in (top / each).glob("*.py")}
     assert {top / each for each in WITH_OWN_TIME} < files
     for path in files - {top / each for each in WITH_OWN_TIME}:

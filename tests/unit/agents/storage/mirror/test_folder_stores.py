@@ -14,7 +14,8 @@ from typing import IO
 import pytest
 
 from agents.common.formats.mirror_attributes import Loss
-from agents.storage.mirror import database_watch, embedded_databases
+from agents.storage.mirror import embedded_databases
+from agents.storage.mirror.databases import database_watch
 from agents.storage.mirror.local_copy import LocalCopy
 from agents.storage.mirror.scope import Scope
 

@@ -7,7 +7,7 @@ import time
 
 import pytest
 
-from agents.storage.mirror import kept_files
+from agents.storage.mirror import kept_files, tree
 from agents.storage.mirror.kept_files import Selection
 from agents.storage.mirror.restoring import Here, Restorer, RestoreRequest
 from agents.storage.mirror.scope import Scope
@@ -212,3 +212,57 @@ def test_a_discard_leaves_what_has_come_after_the_list(site):
     assert kept_files.discard(site.store(), ALL, seen.entry.ctime_ns - 1)["files"] == 0
     assert kept_files.discard(site.store(), ALL, time.time_ns()) == {"files": 1, "folders": 0, "bytes": 2}
     assert not list((site.top / "state/n2/aside").iterdir())
+
+
+def keep_database(site, files, part=ASIDE, now_s=NOON, *, is_folder=False):
+    """Let n2 keep a database with these texts, which were written at that time."""
+    paths = [site.write(name, text) for name, text in files.items()]
+    for each in paths:
+        os.utime(each, (now_s, now_s))
+    site.store("n2", now_s).keep_database([tree.look(str(each)) for each in paths], part, is_folder=is_folder)
+    for each in paths:
+        each.unlink()
+
+
+def texts(folder):
+    return {each.name: each.read_text() for each in folder.iterdir()}
+
+
+def test_a_database_is_restored_only_as_a_whole_and_while_it_is_closed(site):
+    keep_database(site, {"rows": "later", "rows-wal": "commits"})
+    present, one_part = site.write("rows", "served"), Selection([f"{site.root}/rows-wal"])
+    site.write("rows-journal", "of the served one")
+    site.write("photo", "stays")
+    before = texts(site.root)
+    assert site.restore(one_part) == {"exists": 2}
+    with present.open("r+b"):
+        assert site.restore(one_part, overwrite=True) == {"failed": 2}
+        assert site.restore(one_part, to=str(site.top / "look")) == {"restored": 2}
+    assert texts(site.root) == before
+    assert site.restore(one_part, overwrite=True) == {"restored": 2}
+    assert texts(site.root) == {"rows": "later", "rows-wal": "commits", "photo": "stays"}
+    assert (present.stat().st_uid, stat.S_IMODE(present.stat().st_mode)) == (WWW, 0o640)
+    assert site.rows() == [("rows", "replaced"), ("rows-wal", "replaced")]
+    assert site.restore(nodes=["n1"], overwrite=True) == {"restored": 2} and texts(site.root) == before
+
+
+@pytest.mark.parametrize(("since_s", "state"), [(0, "third"), (NOON + 70, "second"), (NOON - 9, "first")])
+def test_the_copies_of_a_database_are_never_mixed(site, since_s, state):
+    for minute, name in enumerate(("first", "second", "third")):
+        keep_database(site, {"db/CURRENT": name, f"db/{name}": name}, REPLACED, NOON + 60 * minute, is_folder=True)
+    site.lose(site.write("db/000007.log", "an old log"), now_s=NOON + 200)
+    assert site.restore(Selection(since_s=since_s), since_s=since_s) == {"restored": 2}
+    assert texts(site.root / "db") == {"CURRENT": state, state: state}
+
+
+def test_a_deleted_file_does_not_go_into_an_open_leveldb(site):
+    site.lose(site.write("db/000007.log", "an old log"))
+    site.write("db/CURRENT", "MANIFEST-000009")
+    with site.write("db/LOCK", "").open("r+b"):
+        assert site.restore() == {"failed": 1}
+
+
+def test_a_database_is_discarded_as_a_whole(site):
+    keep_database(site, {"rows": "later", "rows-wal": "commits"})
+    assert kept_files.discard(site.store(), Selection([f"{site.root}/rows"]), time.time_ns())["files"] == 2
+    assert not site.rows()

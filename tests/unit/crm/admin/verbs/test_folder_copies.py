@@ -1,10 +1,12 @@
 """What status and commands say about the copies of ocf:vigil:Folders."""
 
+from types import SimpleNamespace
+
 import pytest
 from test_old_data import Paper
 
 from agents.common.formats.mirror_attributes import OUTDATED_S
-from agents.common.formats.replication_lag import ReplicationLag
+from agents.common.formats.replication_lag import FirstCopy, ReplicationLag
 from agents.common.formats.replication_record import ReplicationRecord
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
@@ -14,14 +16,18 @@ from crm.admin.commands.nodes import Standby
 from crm.admin.commands.switchover import Switchover
 from crm.admin.verbs.documents import DocumentTarget
 from crm.admin.verbs.replicas import catching_up, replication
+from crm.admin.verbs.resources import state_in
 from crm.api.status_answer import StatusAnswer
 from crm.cib.records import acceptances
 from crm.health.alerts.selection import picture_of
+from crm.health.status import folders as folder_findings
 from crm.health.status.read import read
 from crm.policy import inject
+from crm.policy.replicas import copies
 from crm.policy.replicas.records import FOLDERS
 
 RECORD = ReplicationRecord("x", 1, 1, "n1", ("n2",), False).text()
+FINDING = acceptances.id_of("store-in-mirror", "datas")
 
 
 class Flowing(Paper):
@@ -73,16 +79,43 @@ def test_in_maintenance_a_spare_may_be_behind_for_lack_of_a_keeper() -> None:
     assert said.index("nothing replaces a keeper") < said.index("TCP port")
 
 
-def test_each_store_is_one_finding_and_no_remedy_excludes_its_parts() -> None:
-    stores, trouble = '["/srv/a.db", "/srv/b, c"]', "cannot copy /srv/a.db-wal (it is rewritten all the time)"
-    paper = mirror(("1001", "500"), ("entitled", "partial"), stores=stores, trouble=trouble)
+def store_findings(paper, about=None):
+    return [each for each in read(paper.cib, about, 1).verdict.findings if each.code == "store-in-mirror"]
+
+
+def test_all_stores_are_one_finding_and_no_remedy_excludes_their_parts() -> None:
+    stores, trouble = '["/srv/a.db", "/srv/b, c"]', "cannot copy /srv/a.db (it is rewritten all the time)"
+    paper = mirror(("1001", "500"), ("entitled", "partial"), stores=stores, trouble=trouble, movable="true")
     paper.set("n1", "data-stores", stores)
-    found = [each for each in read(paper.cib, None, 1).verdict.findings if each.code == "store-in-mirror"]
-    assert [(each.item, each.node, each.is_acceptable) for each in found] == [
-        ("/srv/a.db", "", True),
-        ("/srv/b, c", "", True),
-    ]
-    assert "where-data-belong" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
+    (found,) = store_findings(paper)
+    assert (found.id, found.node, found.is_acceptable) == (FINDING, "", True)
+    assert "/srv/b, c" in found.cause and "/srv/a.db" in found.other_names
+    assert "reference/folders" in paper.findings()["files-not-copied"] and "--exclude" not in str(paper.findings())
+
+
+@pytest.mark.parametrize("has_drbd", [(True, True), (True, False), (False, False), ()])
+def test_only_nodes_with_drbd_are_advised_a_volume(has_drbd) -> None:
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"), stores='["/srv/a.db"]')
+    rows = {node: [{"has_drbd": each}] for node, each in zip(("n1", "n2"), has_drbd, strict=False)}
+    (data,) = copies.read(state_in(paper.cib))
+    (found,) = folder_findings.warnings(data, SimpleNamespace(conditions=rows))
+    assert ("volume" in str(found.remedy)) is (has_drbd == (True, True))
+
+
+def test_the_status_shows_the_age_of_the_moment_beside_that_of_an_open_log() -> None:
+    paper, measured = (
+        mirror(("1001", "1000"), ("entitled", "entitled")),
+        ReplicationLag(2**40, lag_s=25, moment_s=2).text(),
+    )
+    (spare,) = replication.read(state_in(paper.cib), SimpleNamespace(measurements={"data": {"n2": measured}}))
+    assert "(lag: up to 25 s, of the databases 2 s" in spare.in_full
+
+
+def test_the_status_shows_how_far_a_first_copy_is() -> None:
+    paper = mirror(("1001", "-INFINITY"), ("entitled", "incomplete"))
+    measured = ReplicationLag(1000, first_copy=FirstCopy(20, 100, 500, 900, 600).text()).text()
+    (spare,) = replication.read(state_in(paper.cib), SimpleNamespace(measurements={"data": {"n2": measured}}))
+    assert spare.in_full.endswith("(first copy: 20 of 100 files, 500 bytes of 900 bytes, about 10 min left)")
 
 
 def with_open_store(stores='["/srv/a.db"]'):
@@ -117,34 +150,30 @@ def test_a_last_primary_that_has_lost_files_is_offered_as_the_source():
     assert said.index("--source n1") < said.index("--source n2") and "by itself" not in said
 
 
-def test_after_a_crash_an_open_store_waits_until_it_is_accepted():
+@pytest.mark.parametrize("is_accepted", [False, True])
+def test_after_a_crash_a_spare_without_a_moment_waits(is_accepted):
     paper = with_open_store()
+    if is_accepted:
+        paper.do(Accept(FINDING))
     crash(paper)
     assert paper.roles() == "n2"
     for text in (paper.findings()["replica-behind"], paper.why("shop")):
         assert "old or corrupt" in text and "crm protect shop --source n2" in text
-        assert f"crm cluster accept {finding_of('/srv/a.db')}" in text
-    paper.do(Accept(finding_of("/srv/a.db")))
+
+
+def test_after_a_crash_a_spare_with_a_moment_serves():
+    paper = mirror(("1001", "1000"), ("entitled", "entitled"), stores='["/srv/a.db"]')
+    crash(paper)
     assert paper.roles() == "n2*"
 
 
-@pytest.mark.parametrize(("withdrawn", "roles"), [(False, "n2*"), (True, "n2")])
-def test_an_acceptance_holds_for_later_stores_until_it_is_withdrawn(withdrawn, roles):
-    paper = with_open_store()
-    paper.do(Accept(finding_of("/srv/a.db")))
-    paper.set("n2", "data-stores", '["/srv/b.db"]')
-    if withdrawn:
-        paper.do(Unaccept(finding_of("/srv/a.db")))
-    crash(paper)
-    assert paper.roles() == roles
-
-
-@pytest.mark.parametrize(("end", "roles"), [("forever", "n2*"), ("2020-01-01T00:00:00Z", "n2")])
-def test_an_acceptance_of_the_last_release_counts_while_it_lasts(end, roles):
+@pytest.mark.parametrize(("end", "counts"), [("forever", True), ("1970-01-01T00:00:00Z", False)])
+def test_an_acceptance_of_the_last_release_counts_until_it_ends_or_is_withdrawn(end, counts):
     paper = with_open_store('["/srv/a.db", "/srv/b.db"]')
     acceptances.put(paper.cib, finding_of("/srv/b.db"), end, 0)
-    crash(paper)
-    assert paper.roles() == roles
+    assert bool(store_findings(paper)[0].accepted) is counts
+    paper.do(Unaccept(FINDING))
+    assert not store_findings(paper)[0].accepted
 
 
 def test_a_primary_that_has_lost_its_mount_hands_no_open_store_over():

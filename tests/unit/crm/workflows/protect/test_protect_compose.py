@@ -175,7 +175,7 @@ def test_without_drbd_the_mirror_is_offered_with_its_costs(monkeypatch):
     work = entries.apply(Client("/nonexistent"), configuration, typed)
     assert {*mirror_of(configuration.root, "shop").listed("paths")} == {"/srv/shop", ROWS, RECORD}
     assert "n1: it lacks drbdadm" in work.facts[0] and "can damage a database" in " ".join(work.questions)
-    assert "/srv/shop/shop.db is a store" in work.risks[-1].text
+    assert "/srv/shop/shop.db is an embedded database" in work.risks[-1].text
 
 
 @pytest.mark.parametrize(

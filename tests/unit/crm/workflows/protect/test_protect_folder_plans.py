@@ -10,12 +10,12 @@ from test_protect_plans import Nodes
 from agents.checks.problem import missing
 from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
+from agents.storage.drbd.facts import Host
 from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import protecting
 from crm.health.finding import Identity
 from crm.workflows.protect import release
-from crm.workflows.protect.folders import adopt
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors, proposed, write
 from crm.workflows.wizards.recipes import WizardError
@@ -28,8 +28,11 @@ class WithFiles(Nodes):
         super().__init__(text)
         self.files = {"n1": {}, "n2": {"/srv/shop/a": "1"}}
         self.more: dict[str, Any] = {}
+        self.against_drbd = ["it has no DRBD"]
 
     def call(self, method: str, /, **params: Any) -> Any:
+        if method == "volume.inspect":
+            return asdict(Host(params["node"], problems=self.against_drbd))
         if method != "folders.inspect":
             return super().call(method, **params)
         if (listed := self.files.get(params["node"])) is None:
@@ -64,19 +67,19 @@ def test_a_store_is_a_risk_with_the_id_of_its_finding(text: str) -> None:
     nodes = WithFiles(text)
     nodes.more = {"stores": ["/srv/shop/a"]}
     _, risk = nodes.protect(folders=SHOP).risks
-    assert "/srv/shop/a is a store" in risk.text
-    assert risk.findings == (Identity("store-in-mirror", "shop-folders", item="/srv/shop/a").id,)
+    assert "/srv/shop/a is an embedded database" in risk.text and "a few seconds" in risk.text
+    assert risk.findings == (Identity("store-in-mirror", "shop-folders").id,)
     assert [each.code for each in WithFiles(text).protect(folders=SHOP).risks] == ["fencing-disabled"]
 
 
 @pytest.mark.parametrize("lacks_volume", [False, True])
-def test_the_advice_for_a_store_names_no_volume_that_was_ruled_out(lacks_volume: bool, monkeypatch: Any) -> None:
-    nodes, made = WithFiles(), []
-    nodes.more = {"stores": ["/srv/shop/a"]}
-    monkeypatch.setattr(adopt, "arrange", lambda *given, real=adopt.arrange: made.append(real(*given)) or made[-1])
-    nodes.protect(folders=replace(SHOP, lacks_volume=lacks_volume))
-    (advice,) = made[-1].risks
-    assert "backup" in advice and ("--data /srv/shop" in advice) is not lacks_volume
+def test_the_advice_for_a_store_names_no_volume_that_was_ruled_out(lacks_volume: bool) -> None:
+    nodes = WithFiles(
+        "property stonith-enabled=true\nprimitive power stonith:fence_vigil_lab params pcmk_host_list='n1 n2'"
+    )
+    nodes.more, nodes.against_drbd = {"stores": ["/srv/shop/a"]}, ["it has no DRBD"] * lacks_volume
+    (risk,) = nodes.protect(folders=SHOP).risks
+    assert risk.safe == ("" if lacks_volume else "crm protect shop.service --data /srv/shop")
 
 
 def test_different_files_need_a_choice() -> None:

@@ -10,7 +10,6 @@ from agents.common.ipc import errors
 from agents.common.ipc.errors import ApiError
 from agents.common.version import VERSION
 from agents.services.units.facts import Belongings, CronFiles, Place
-from agents.storage.drbd.facts import Host
 from crm.admin.editing.configuration import Configuration
 from crm.cib.records import acceptances
 from crm.console.drafts import Draft, examine
@@ -36,8 +35,6 @@ class Discovering(WithFiles):
     def call(self, method, /, **params):
         if method == "status":
             return {"node": "n1", "releases": {"n1": VERSION, "n2": VERSION}}
-        if method == "volume.inspect":
-            return asdict(Host(params["node"], problems=["it has no DRBD"]))
         if method != "application.discover":
             return super().call(method, **params)
         return {unit: asdict(self.of(unit, params["node"])) for unit in params["units"].split()}
@@ -248,11 +245,18 @@ def test_data_without_fencing_are_a_risk_also_if_they_come_later():
     assert (risk.code, risk.safe) == ("fencing-disabled", "crm fencing setup")
 
 
-def test_a_found_store_is_a_risk_whose_safe_command_keeps_the_address():
+def test_without_drbd_a_found_store_is_a_risk_that_says_what_can_be_lost():
     nodes = with_state()
     nodes.more = {"stores": ["/srv/shop/a"]}
     (risk,) = nodes.propose().risks
-    assert (risk.code, risk.safe) == ("store-in-mirror", f"crm protect shop.service --data /srv/shop --ip {IP}")
+    assert (risk.code, risk.safe) == ("store-in-mirror", "") and "a few seconds" in risk.text
+
+
+def test_with_drbd_the_safe_command_for_a_store_keeps_the_address():
+    nodes = Discovering()
+    nodes.more, nodes.against_drbd = {"stores": ["/srv/shop/a"]}, []
+    (risk,) = nodes.propose(folders=FolderRequest.of(["/srv/shop"])).risks
+    assert risk.safe == f"crm protect shop.service --data /srv/shop --ip {IP}"
 
 
 @pytest.mark.parametrize(

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from agents.common.linux.open_files import open_files
 from agents.storage.mirror import embedded_databases, tree
 from agents.storage.mirror.embedded_databases import MAX_STORES, Sample
 from agents.storage.mirror.journal import Change, Feed
@@ -98,7 +99,7 @@ class DatabaseWatch:
         self._follow()
         if now >= self._search_at:
             self._search_at, self._search_s = now + self._search_s, min(MAX_SEARCH_S, 2 * self._search_s)
-            self._add({path for _, path in embedded_databases.open_files() if copy.scope.has(path)}, now, changes)
+            self._add({path for _, path in open_files() if copy.scope.has(path)}, now, changes)
         self._add((name for name, each in changes.items() if each.spoils and not each.closed), now, changes)
         found = [*self._remaining(changes, now), *self._judge(now), *self._reopened(changes, now)]
         stores = sorted(list(dict.fromkeys(filter(copy.scope.has, found)))[:MAX_STORES])
