@@ -238,7 +238,9 @@ class _Session:
         held = renames.with_folders(renames.former_names(origins, {*failed, *stuck})) & self._deferred.keys()
         causes = dict.fromkeys(stuck, failed_files.REWRITTEN)
         causes |= {name: "its former content has not arrived under its new name" for name in held if found[name]}
-        causes |= self._stuck_databases(began)
+        causes |= (databases := self._stuck_databases(began))
+        if databases and not self._standing.whole:  # The spare may have any old version.
+            self._standing.outdated_since = self._outdated_since = -math.inf
         owed = [*self._deferred.items(), *self._uncarried.items()]
         tick = min([tick, *(each.tick - 1 for name, each in owed if not self._is_given_up(name, causes, held))])
         links = self._source.links
@@ -279,7 +281,7 @@ class _Session:
         if carrier is None or self._source.final or not (carrier.problem or carrier.refusal):
             return {}
         cause = failed_files.REWRITTEN if carrier.problem else carrier.refusal
-        is_stuck = any(self._is_stuck(each, now) for each in carrier.owed.values())
+        is_stuck = carrier.has_failed or any(self._is_stuck(each, now) for each in carrier.owed.values())
         return dict.fromkeys((each.rstrip("/") for each in carrier.places), cause) if is_stuck else {}
 
     def _is_given_up(self, name: str, causes: Collection[str], held: Collection[str]) -> bool:

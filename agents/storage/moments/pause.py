@@ -23,6 +23,8 @@ LIMIT_S: Final = 0.1
 """If it hangs, the kernel ends the pause after this time."""
 ARRIVAL_S: Final = 1.0
 """Time for the first thread to end its system call, such as a flush. Until then, nothing is held."""
+FAREWELL_S: Final = 10.0
+"""Time for the last threads to arrive after a pause. Then this process ends, so that none of them stays traced."""
 POLL_S: Final = 0.0002
 _DETACH, _SEIZE, _INTERRUPT = 17, 0x4206, 0x4207
 _ALL_THREADS: Final = 0x40000000  # __WALL
@@ -49,12 +51,13 @@ class Pause:
                 yield min(self._began, time.monotonic()) + WORK_S
             finally:
                 self._let_go()
-                signal.setitimer(signal.ITIMER_REAL, 0)
+                signal.setitimer(signal.ITIMER_REAL, FAREWELL_S)
                 self.taken_s = max(0, time.monotonic() - self._began)
                 while self._awaited:  # Only a thread that has stopped can be let go.
                     time.sleep(POLL_S)
                     self._collect()
                     self._let_go()
+                signal.setitimer(signal.ITIMER_REAL, 0)
 
     def _stop_all(self) -> None:
         asked = time.monotonic()
@@ -97,7 +100,7 @@ class Pause:
             if found and os.WIFSTOPPED(status):
                 is_signal = not status >> 16
                 self._held[thread] = os.WSTOPSIG(status) if is_signal else 0
-            if found or (thread in self._pids and _has_ended(thread)):  # The end of a first thread is told last.
+            if found:
                 self._awaited.remove(thread)
 
     def _let_go(self) -> None:

@@ -1,6 +1,6 @@
 """Power cuts during writes, on disks that forget, leave no damaged database, and each application starts unaided.
 
-Five applications count in a database each (`counting_databases`), and Gitea has its SQLite, its queues and its search
+The five units of one service count in a database each (`counting_databases`). Gitea has SQLite, queues and a search
 index. Two of three cuts hit the primary. The third hits the spare, whose databases are then checked before the primary
 can repair them. `VIGIL_POWER_CUTS` has the number of cuts.
 """
@@ -52,9 +52,10 @@ class Counters:
             unit = UNIT.format(kind=kind, program=self._program(kind), rate=RATE, shared=self._shared)
             self._put(f"/etc/systemd/system/{kind}.service", unit)
             (self._shared / f"{kind}.commits").touch()
-            self._hosts.sh("n1", f"systemctl start {kind}")
-            wait_for(lambda kind=kind: self.runs(kind)[-1:] > [[]], f"the first commit of {kind}", 120)
-            self._hosts.sh("n1", f"crm --force protect {kind} --folder /var/lib/{kind} --accept store-in-mirror")
+        self._hosts.sh("n1", f"systemctl start {' '.join(KINDS)}")
+        wait_for(lambda: all(self.runs(kind)[-1:] > [[]] for kind in KINDS), "the first commits", 120)
+        folders = " ".join(f"--folder /var/lib/{kind}" for kind in KINDS)
+        self._hosts.sh("n1", f"crm --force protect {' '.join(KINDS)} {folders} --accept store-in-mirror")
 
     def runs(self, kind):
         """Return the acknowledged commits after each start. An application checks its database before it writes."""
@@ -87,7 +88,7 @@ def await_moments(hosts, active):
         spares = json.loads(hosts.sh(active, "crm status --json", None))["standbys"]
         following = [each for each in spares if (each["primary"], each["progress"]) == (active, "follows")]
         cib = hosts.sh(active, "cibadmin -Q")
-        return len(following) == len(KINDS) + 1 and "store=open" not in cib
+        return len(following) == 2 and "store=open" not in cib
 
     wait_for(are_whole, "a moment of each database", 300)
 
@@ -111,7 +112,7 @@ def test_no_power_cut_damages_a_database(capsys):
     with nodes.installed([gitea]) as hosts:
         counters, (active, spare) = Counters(hosts), hosts.lab.nodes
         counters.protect()
-        driver = Driver(hosts, [gitea], partial(enter_network, hosts.lab), others=len(KINDS))
+        driver = Driver(hosts, [gitea], partial(enter_network, hosts.lab), others=1)
         driver.protect()
         for number in range(1, CUTS + 1):
             await_moments(hosts, active)

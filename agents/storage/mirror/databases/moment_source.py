@@ -36,6 +36,8 @@ class Carrier:
         self.places: frozenset[str] = frozenset()
         self.whole: frozenset[str] = frozenset()
         self.problem = self.refusal = ""
+        self.has_failed = False
+        """The spare could not write the last moment. Waiting alone does not end that."""
         self._copy, self._feed = copy, feed
         self._camera: Camera | None = None
         self._due = -math.inf
@@ -128,10 +130,12 @@ class Carrier:
             self.refusal = str(error)
             return False
         except moment_pieces.Refused as error:
+            self.has_failed = bool(self.refusal)  # One attempt can fail by a race.
             self.refusal, self._offered, now = str(error), None, self._copy.clock.steady_s()
             self._due = max(self._due, now + REST * (now - began))
             return False
         self.whole, self._offered, self._taken, self.refusal = self._offered, None, {}, ""
+        self.has_failed = False
         for part in self._parts.values():
             if part.is_mapped and part.blocks != ():  # It may have been written again before its flush.
                 self._copy.journal.mark(part.name)

@@ -72,7 +72,7 @@ class Application:
 
 
 _SQLITE = (
-    "python3 -c 'import sqlite3, sys; print(*sqlite3.connect(sys.argv[1], 60, uri=True).execute(sys.argv[2]).fetchone())'"
+    "python3 -c 'import sqlite3, sys; print(*sqlite3.connect(sys.argv[1], timeout=60, uri=True).execute(sys.argv[2]).fetchone())'"
     " 'file:{}?mode=ro' 'pragma integrity_check' | grep -x ok"
 )
 _ROWS = (
