@@ -21,8 +21,8 @@ from crm.workflows.protect.folders.resources import mirrors
 from crm.workflows.protect.work import refusal
 
 COST: Final = (
-    "Without DRBD, the project's folders are mirrored. A crash then loses the files of the last moments, and can "
-    "damage a database. A crash during an update can leave newer files with the older image."
+    "Without DRBD, the project's folders are mirrored. A crash then loses the writes of the last seconds. "
+    "A crash during an update can leave newer files with the older image."
 )
 BETTER: Final = "with DRBD on both nodes, the project gets a volume instead; see:  crm help guide/data"
 

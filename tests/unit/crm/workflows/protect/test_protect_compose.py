@@ -174,7 +174,7 @@ def test_without_drbd_the_mirror_is_offered_with_its_costs(monkeypatch):
     configuration, typed = Configuration(cluster.cib), entries.Entries("protect-compose", typed={"folder": "/srv/shop"})
     work = entries.apply(Client("/nonexistent"), configuration, typed)
     assert {*mirror_of(configuration.root, "shop").listed("paths")} == {"/srv/shop", ROWS, RECORD}
-    assert "n1: it lacks drbdadm" in work.facts[0] and "can damage a database" in " ".join(work.questions)
+    assert "n1: it lacks drbdadm" in work.facts[0] and "loses the writes" in " ".join(work.questions)
     assert "/srv/shop/shop.db is an embedded database" in work.risks[-1].text
 
 
