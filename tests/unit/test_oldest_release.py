@@ -83,7 +83,7 @@ def test_an_upgrade_from_0_6_names_what_it_will_hold_back(node, words):
         return {"code": code, "subject": subject, "item": "/srv/a", "id": f"{code}-1", "accepted": accepted}
 
     findings = [
-        *(finding("state-left-behind", "notes"), finding("store-in-mirror", "wiki")),
+        *(finding("state-left-behind", "notes"), finding("store-in-mirror", "wiki", "for good")),
         *(finding("state-left-behind", "thumbs", "for good"), finding("nodes-differ", "shop")),
     ]
     node.start()
@@ -91,7 +91,7 @@ def test_an_upgrade_from_0_6_names_what_it_will_hold_back(node, words):
     node.write("modules/crm/api/client.py", CLIENT.format(told))
     node.write("usr/bin/crm", f"#!/bin/sh\necho '{json.dumps({'findings': findings})}'; exit 1")
     assert not node.upgrade(*words)
-    assert [line.split()[0] for line in node.said.splitlines()[1:]] == ["notes"]
+    assert [each for each in ("notes", "wiki", "thumbs", "shop") if each in node.said] == ["notes", "wiki"]
     node.set_releases(n1=VERSION, n2=VERSION)
     assert not node.upgrade(*words) and not node.said
 
