@@ -26,11 +26,14 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     """Plan `crm unprotect` for any service. Raise WizardError."""
     before = set(units_of(configuration.base))
     project = facts.find_project(unit_name(name)) or name
-    is_service = any(each.name == name for each in services(configuration.base))
-    if not is_service and (service := leaving.find_service(configuration.base, project)):
+    named = [each for each in services(configuration.base) if each.name == name]
+    # An interrupted command leaves the project's unit at the top level, where it looks like a service.
+    if not any(each.element.tag == "group" for each in named) and (
+        service := leaving.find_service(configuration.base, project)
+    ):
         work = leaving.plan(target, configuration, service, project)
     else:
-        is_project = not is_service and facts.name_unit(name) in before
+        is_project = not named and facts.name_unit(name) in before
         work = release.plan(target, configuration, facts.name_unit(name) if is_project else name)
     for project in filter(None, map(facts.find_project, sorted(before - set(units_of(configuration.root))))):
         work = _add_project(work, target, configuration, project)

@@ -104,6 +104,13 @@ def test_a_project_that_shares_a_written_folder_cannot_leave(monkeypatch, capsys
     assert "shop writes /srv/photos, too" in capsys.readouterr().err
 
 
+def test_the_printed_command_goes_on_with_a_project_that_has_left_its_group(monkeypatch):
+    cluster = Cluster(monkeypatch, "shop", "wiki")
+    assert crm("--force protect --compose /srv --name shop") == 0
+    assert with_fault(cluster, LEAVE, model.lost_answer, 1) and crm(LEAVE) == 0
+    cluster.assert_has("shop")
+
+
 @pytest.mark.extended
 @pytest.mark.timeout(1800)
 @pytest.mark.parametrize("fault", model.FAULTS)
