@@ -37,6 +37,7 @@ from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect.compose import leaving, members, mirror, nodes
 from crm.workflows.protect.compose.members import Members
 from crm.workflows.protect.data import adopt as data
+from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.data import resources as volumes
 from crm.workflows.protect.data.request import DataRequest
 from crm.workflows.protect.folders.request import FolderRequest
@@ -250,7 +251,7 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
     if problems := [*_check_pair(pair, home, list(hosts)), *_check_members(cib, chosen, home)]:
         raise refusal(chosen.name, problems)
     has_mirror = mirror.has(cib, [*chosen.present, *(each.name for each in chosen.taken)])
-    lacks = [] if chosen.service or has_mirror else mirror.list_lacks(target, asked[0].name, pair)
+    lacks = [] if chosen.service or has_mirror else list(disks.list_obstacles(target, cib, pair))
     if is_mirrored := has_mirror or bool(lacks):
         _refuse_volume(wish, chosen.name, lacks)
     ip = wish.service.ip or next(iter(chosen.service.addresses if chosen.service else ()), "")

@@ -11,10 +11,8 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.services.compose.facts import Host, locate_record
-from agents.storage.drbd import facts as volumes
 from agents.storage.mirror.scope import Scope, is_within
 from crm.admin.verbs.target import Target
-from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.folders import inventory
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors
@@ -24,7 +22,7 @@ COST: Final = (
     "Without DRBD, the project's folders are mirrored. A crash then loses the writes of the last seconds. "
     "A crash during an update can leave newer files with the older image."
 )
-BETTER: Final = "with DRBD on both nodes, the project gets a volume instead; see:  crm help guide/data"
+BETTER: Final = "with fencing, and DRBD on both nodes, the project gets a volume instead; see:  crm help guide/data"
 
 
 def has(cib: _Element, projects: Iterable[str]) -> bool:
@@ -46,11 +44,6 @@ def fit(cib: _Element, service: str, wish: FolderRequest) -> FolderRequest:
         leave = f"first:  crm unprotect {service}"
         raise refusal(service, [f"{inner[0]} is mirrored, so no folder above it can be added; {leave}"])
     return replace(wish, added=added)
-
-
-def list_lacks(target: Target, name: str, pair: Sequence[str]) -> list[str]:
-    """Return why these nodes cannot have a volume."""
-    return [f"{node}: {each}" for node in pair for each in disks.inspect(target, node, volumes.Order(name)).problems]
 
 
 def check_owners(target: Target, folders: Sequence[str], home: str, hosts: Mapping[str, Host]) -> Iterator[str]:
