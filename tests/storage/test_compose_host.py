@@ -129,6 +129,7 @@ class Client:
     def __init__(self, rig: Rig) -> None:
         self.rig, self.address, self.version = rig, "10.77.0.1", 0
         self.stored: dict[str, list[str]] = {"shop": [], "notes": []}
+        self.turn = threading.Lock()
 
     def write(self, key: str) -> None:
         for name, script in (("shop", "write"), ("notes", "note")):
@@ -149,7 +150,8 @@ class Client:
         (home,) = (node for node in self.rig.running() if list_running(self.rig, node))
         for name, lines in READERS.items():
             for line in lines:
-                assert set(self.stored[name]) <= set(self.rig.run(home, f"docker exec {line}").split())
+                acknowledged = set(self.stored[name])
+                assert acknowledged <= set(self.rig.run(home, f"docker exec {line}").split())
         return home
 
     def await_spare(self) -> str:
@@ -168,7 +170,8 @@ def writing(rig: Rig) -> Iterator[Client]:
     def write() -> None:
         count = 0
         while not stop.wait(1):
-            client.write(f"key{(count := count + 1)}")
+            with client.turn:
+                client.write(f"key{(count := count + 1)}")
 
     (thread := threading.Thread(target=write)).start()
     try:
@@ -202,6 +205,15 @@ def take_down_and_edit(rig: Rig, client: Client) -> None:
     rig.run(home, "sed -i s/first/second/ /srv/shop/.env")
     rig.wait(home, "crm status | grep 'web differs from its files'")
     rig.run(home, "cd /srv/shop && docker compose up -d")
+
+
+def renew_anonymous_volume(rig: Rig, client: Client) -> None:
+    """Docker gives the notes an empty volume, which has to follow without a command."""
+    home = client.find_server()
+    rig.run(home, "cd /srv/notes && docker compose down")
+    with client.turn:
+        client.stored["notes"].clear()
+    rig.run(home, "cd /srv/notes && docker compose up -d")
 
 
 def update(rig: Rig, client: Client) -> None:
@@ -276,8 +288,8 @@ def give_back(rig: Rig, client: Client) -> None:
 
 
 STORY: tuple[Callable[[Rig, Client], None], ...] = (
-    *(take_over, drill, take_down_and_edit, update, survive_power_cut, roll_back, prune_and_restart_engine),
-    *(join, reboot_both, leave, survive_power_cut, rename_spare, give_back),
+    *(take_over, drill, take_down_and_edit, renew_anonymous_volume, update, survive_power_cut, roll_back),
+    *(prune_and_restart_engine, join, reboot_both, leave, survive_power_cut, rename_spare, give_back),
 )
 
 

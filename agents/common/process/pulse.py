@@ -42,11 +42,15 @@ def _note(folder: Path, name: str) -> bool:
     return False
 
 
+def locate(run_dir: Path) -> Path:
+    return run_dir / _FOLDER
+
+
 def list_living(run_dir: Path) -> dict[int, Path]:
     """Return the notes by process id. Each has the name as its text. Remove those of processes that have ended."""
     found = {}
     with suppress(OSError):
-        for note in (run_dir / _FOLDER).iterdir():
+        for note in locate(run_dir).iterdir():
             if is_living(note):
                 found[int(note.name.partition("-")[0])] = note
             elif not note.suffix:

@@ -10,9 +10,10 @@ from functools import partial
 from typing import Final
 
 from agents.checks.problem import HostProblem, Unmet
-from agents.runner.containers import duties
+from agents.runner.containers import duties, excuses
 from agents.runner.containers.container_names import PODMAN, Named
 from agents.runner.containers.engine import Container, EngineError, Engines
+from agents.runner.containers.excuses import Excuse
 from agents.runner.core import Runner
 from agents.runner.repair import addresses, containers, projects
 from agents.runner.repair.firewall_rules import FirewallRules
@@ -133,8 +134,11 @@ class Upkeep:
                 await known.disarm(engines, found)
         elif any(each.running for each in found):  # Compose creates all containers before it starts one.
             await known.release(unit)
-        if asked := duties.read(unit):
-            verdict = await _judge_project(cared, engines, found, asked)
+        asked, excuse = duties.read(unit), excuses.read(unit)
+        if asked or excuse:
+            verdict = await _judge_project(cared, engines, found, asked, excuse)
+            if verdict.fault:
+                excuses.note_fault(unit)
         else:
             verdict = await self._judge_unit(cared.watch, duty, engines, found)
         if verdict.to_start and not duty.holds():
@@ -185,8 +189,10 @@ class Upkeep:
 
 
 async def _judge_project(
-    cared: _Cared, engines: Engines, found: list[Container], asked: Mapping[str, duties.Duty]
+    cared: _Cared, engines: Engines, found: list[Container], asked: Mapping[str, duties.Duty], excuse: Excuse | None
 ) -> containers.Verdict:
+    if excuse:
+        found, asked = projects.apply_excuse(found, asked, excuse)
     for each in list(cared.project.list_unexplained(found, asked)):
         if await engines.was_stopped(each):
             cared.project.note_stop(each)

@@ -14,6 +14,7 @@ from typing import Final
 
 from agents.runner.containers.duties import LASTING, Duty
 from agents.runner.containers.engine import Container
+from agents.runner.containers.excuses import Excuse
 from agents.runner.repair.containers import PAUSED_S, REPLACE_S, RESTART_S
 from agents.runner.systemd.watch import MAX_CRASHES, WINDOW_S
 
@@ -135,6 +136,18 @@ class ProjectWatch:
         self._lasting.discard(_run_of(container))  # A start that fails counts as another crash.
         outcome.to_start.append(container)
         outcome.is_in_doubt = True
+
+
+def apply_excuse(
+    found: Sequence[Container], duties: Mapping[str, Duty], excuse: Excuse
+) -> tuple[list[Container], dict[str, Duty]]:
+    """Return the containers to judge, and their duties, for a project that may not fail.
+
+    A start that has failed may have refused the containers of an earlier turn, so those must not start again.
+    """
+    own = [each for each in found if not excuse.failure or each.running or each.started_s >= excuse.since_s]
+    services = {each.service for each in own} if excuse.failure else duties.keys()
+    return own, {name: each._replace(is_needed=False) for name, each in duties.items() if name in services}
 
 
 def _run_of(container: Container) -> tuple[str, float]:

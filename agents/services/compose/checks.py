@@ -8,6 +8,7 @@ from agents.checks.check import Result, stamps
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import command_line
 from agents.common.linux import presence
+from agents.common.process import pulse
 from agents.runner.unit_properties import show
 from agents.services.compose import docker, facts
 
@@ -22,7 +23,10 @@ def add_report(result: Result, unit: str) -> Result:
     known = json.loads(settings.read_bytes())
     keeper, file = facts.name_keeper(known.get("keeper") or project), locate_report(project)
     shown, containers = show(keeper), {}
-    if shown.get("ActiveState") != "active":
+    pulses = pulse.locate(Path(known["resolved"]).parent)
+    # systemd calls a keeper active even if it ends a moment after each start.
+    has_begun = shown.get("NRestarts", "0") == "0" or presence.glob(pulses, f"{shown.get('MainPID')}-*")
+    if shown.get("ActiveState") != "active" or not has_begun:
         cause = f"{keeper} does not run, so an update of {project} is neither noted nor copied"
         start = command_line(("systemctl", "enable", "--now", keeper))
         found = [HostProblem(Unmet.PART_DOWN, cause, "start it", start, item=keeper)]
@@ -34,10 +38,17 @@ def add_report(result: Result, unit: str) -> Result:
         found = [HostProblem(Unmet.SOFTWARE_MISSING, cause, *remedy, item=item) for item, cause in lacks.items()]
         found += (_of_unhealthy(name) for name, state in containers.items() if docker.is_unhealthy(state))
         found += map(_of_kept, report.get("kept", ()))
-    watched = stamps(file, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
+        found += [_of_failure(project, report["failure"])] if report.get("failure") else []
+    watched = stamps(file, pulses, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
     obstacles = (*result.obstacles, *found)
     result = replace(result, containers=containers, project_folder=known["folder"])
     return replace(result, obstacles=obstacles, stamps={**result.stamps, **watched})
+
+
+def _of_failure(project: str, failure: str) -> HostProblem:
+    cause = f"the project {project} has not started, and the others go on without it: {failure}"
+    again = command_line(("systemctl", "restart", facts.name_unit(project)))
+    return HostProblem(Unmet.PART_DOWN, cause, "after the repair, start it again", again, item=project)
 
 
 def _of_kept(name: str) -> HostProblem:

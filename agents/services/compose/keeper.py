@@ -26,8 +26,10 @@ from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, leftovers, outlook, record
+from agents.services.compose import checks, docker, facts, images, late_volumes, leftovers, outlook, patience, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
+from agents.services.compose.project import Json
+from agents.services.compose.record import Record
 from agents.storage.mirror.transfer.connection import Certificates, Server
 from agents.storage.mirror.transfer.link_port import LinkPort
 
@@ -46,7 +48,7 @@ class Keeper:
         self._staying: set[str] = set()
         self._kept: Sequence[str] = ()
         self._lookout = outlook.Lookout(settings.name, settings.node, settings.describe)
-        self._retry_s = self._probe_s = 0.0
+        self._retry_s = self._probe_s = self._give_s = 0.0
 
     def do_round(self, now_s: float) -> None:
         name = self._settings.name
@@ -58,9 +60,11 @@ class Keeper:
                     docker.flush_images()
                 self._wanted = found.wanted
                 self._staying.clear()
-                self._tell({}, docker.read_states(containers := docker.describe(docker.list_containers(name))))
-                self._lookout.look(found, containers, now_s)
+                late_volumes.settle(name, containers := docker.describe(docker.list_containers(name)))
+                self._tell({}, docker.read_states(containers), patience.review(found, self._settings.node, containers))
+                self._lookout.look(found, now_s)
                 self._fetch_pruned(now_s)
+                self._give_unused_back(found, now_s)
             else:
                 self._lookout.forget()
                 self._be_spare(now_s)
@@ -74,6 +78,15 @@ class Keeper:
         ):
             self._retry_s = now_s + RETRY_S
             self._exchange.fetch(gone)
+
+    def _give_unused_back(self, found: Record, now_s: float) -> None:
+        name = self._settings.name
+        if found.node == self._settings.node and now_s >= self._give_s:
+            self._give_s = now_s + outlook.AGAIN_S  # A copy that fails may have filled the node's disk.
+            for volume in late_volumes.list_unused(name, found.anonymous):
+                if (latest := record.read(name)) and volume not in latest.anonymous:
+                    late_volumes.give_back(name, volume)
+            self._give_s = now_s
 
     def _be_spare(self, now_s: float) -> None:
         name = self._settings.name
@@ -119,9 +132,9 @@ class Keeper:
         obstacles = {each: each for each in outlook.list_obstacles(self._exchange.survey)}
         self._tell({self._wanted[each]: explain(each) for each in missing} | obstacles)
 
-    def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None) -> None:
+    def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None, failure: str = "") -> None:
         file = checks.locate_report(self._settings.name)
-        text = json.dumps({"lacks": lacks, "containers": containers or {}, "kept": self._kept})
+        text = json.dumps({"lacks": lacks, "containers": containers or {}, "kept": self._kept, "failure": failure})
         if not presence.exists(file) or file.read_text("utf-8") != text:
             durable.write(file, text)
             sys.stderr.writelines(f"{each}\n" for each in lacks.values())
@@ -136,10 +149,22 @@ def _note_creations(projects: Sequence[Settings]) -> None:
                 with suppress(*FAILURES):
                     record.note_containers(each.name, each.node)
             for line in events:
-                name = json.loads(line)["Actor"]["Attributes"].get(f"{COMPOSE}.project")
-                for each in (each for each in projects if each.name == name):
-                    record.note_containers(each.name, each.node)
+                actor = json.loads(line)["Actor"]
+                for each in (each for each in projects if each.name == actor["Attributes"].get(f"{COMPOSE}.project")):
+                    # Compose creates several at once, and starts them without waiting for the notes.
+                    threading.Thread(target=note_creation, args=(each, actor), daemon=True).start()
         time.sleep(LISTEN_AGAIN_S)
+
+
+def note_creation(settings: Settings, actor: Json) -> None:
+    """`actor`: the container, as an event of the engine describes it."""
+    name, is_one_off = settings.name, actor["Attributes"].get(f"{COMPOSE}.oneoff", "").lower() == "true"
+    with suppress(*FAILURES):
+        if not is_one_off and (found := record.read(name)) and found.takes_all_volumes:
+            late_volumes.take(name, actor["ID"])
+    with suppress(*FAILURES):
+        if record.note_containers(name, settings.node):
+            late_volumes.settle(name, docker.describe([{"Id": actor["ID"]}]))
 
 
 class Listener:

@@ -21,7 +21,7 @@ from agents.common.foreign_text import command_line
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError
-from agents.services.compose import docker
+from agents.services.compose import docker, places
 from agents.services.compose.project import Json
 from agents.services.units.writes import layers
 from agents.storage.mirror.scope import is_within
@@ -48,7 +48,8 @@ def remove_empty(project: str, stay: set[str], follows: Callable[[str], bool] = 
 def has_data(container: Json, follows: Callable[[str], bool], *, may_look: bool) -> bool:
     """Return whether an ended container may have data in its layer, or in an anonymous volume that does not follow."""
     own = Container.of(DOCKER, container)
-    volumes = tuple(each for each in own.private if each[1] != "/" and not follows(each[0]))
+    staying = (each for each in own.private if not (follows(each[0]) or places.is_linked(each[0])))
+    volumes = tuple(each for each in staying if each[1] != "/")
     if own.started_s <= 0:
         return False
     if layers.places_of_folders(replace(own, private=volumes)):

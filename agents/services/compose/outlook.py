@@ -6,7 +6,7 @@ node, and the spare fetches that with the list of images. So the spare reports e
 
 import json
 import os
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import suppress
 from dataclasses import asdict, dataclass, replace
 from ipaddress import ip_address
@@ -15,20 +15,17 @@ from typing import Final
 
 from agents.checks.problem import Unmet
 from agents.common.foreign_text import command_line
-from agents.common.linux import durable, presence
+from agents.common.linux import durable
 from agents.common.secrecy import covered
 from agents.network.cloud import inspection as cloud
-from agents.runner.containers import duties
-from agents.runner.containers.container_names import DOCKER
-from agents.runner.containers.engine import Container
+from agents.runner.containers import duties, excuses
 from agents.runner.host import StepError
-from agents.services.compose import agreement, docker, facts, mirrored, networks, places, project, record, volumes
+from agents.services.compose import agreement, docker, facts, networks, places, project, record, volumes
 from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Order, Survey
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
 from agents.services.units import address
-from agents.services.units.writes import layers
 
 AGAIN_S: Final = 3600
 """The survey is repeated after this time, for what has changed outside the project's files."""
@@ -78,21 +75,18 @@ class Lookout:
         self._seen: object = None
         self._root, self._look = "", Look(Survey())
 
-    def look(self, found: Record, containers: Sequence[Json], now_s: float) -> None:
-        is_here = found.node == self._node  # Otherwise the project has not started here yet.
-        if is_here:
-            found = record.change(self._name, lambda old: note_anonymous(old, containers)) or found
+    def look(self, found: Record, now_s: float) -> None:
         if (basis := self._read_basis(found)) != self._basis or now_s >= self._due_s:
             self._root, self._look = docker.read_root(), survey_now(found)
             self._basis = basis
             self._due_s = now_s + (FAILED_AGAIN_S if self._look.survey.problems else AGAIN_S)
-            if is_here:
+            if found.node == self._node:  # Otherwise the project has not started here yet.
                 self._note(found)
         survey = self._look.survey
         again = command_line(("crm", "protect", "--compose", found.invocation.folder))
         staying = (
             f"{each} does not follow, so the project would not start. On {self._describe(found.node)}, type:  {again}"
-            for each in list_staying(found, survey.folders, self._root)
+            for each in list_staying(found, self._look.services, survey.folders, self._root)
         )
         new = (f"{each}. If that is meant, type:  {again}" for each in survey.limits if each not in found.accepted)
         text = json.dumps(asdict(replace(survey, problems=[*staying, *survey.problems, *new], limits=())))
@@ -121,16 +115,7 @@ class Lookout:
         self._basis = self._seen = None
         for each in (_locate(self._name), duties.locate(facts.name_unit(self._name))):
             each.unlink(missing_ok=True)
-
-
-def note_anonymous(found: Record, containers: Sequence[Json]) -> Record:
-    def is_filled(container: Json, volume: str) -> bool:
-        own = Container.of(DOCKER, container)
-        private = tuple(each for each in own.private if Path(each[0]).parent.name == volume)
-        has_moved = any(follows(found.invocation.name, Path(folder)) for folder, _ in private)
-        return has_moved or bool(layers.places_of_folders(replace(own, private=private)))
-
-    return found.with_anonymous(containers, is_filled)
+        excuses.end(facts.name_unit(self._name))
 
 
 def _read_change_ns(path: str) -> int:
@@ -159,7 +144,7 @@ def survey_now(found: Record) -> Look:
         removed = project.list_removed(config, found.images.keys() - found.chosen, containers)
         services = project.choose_started(config, found.images.keys() - removed, found.chosen)
         own = [each for each in containers if project.read_label(each, "service") in services]
-        site = read_site(called, _find_service_address(config), lambda path: follows(called.name, Path(path)))
+        site = read_site(called, _find_service_address(config), lambda path: places.follows(called.name, Path(path)))
         return replace(judge(called, config, services, own, site), removed=removed)
     except StepError as error:
         return Look(Survey(problems=[explain(called, error)]))
@@ -210,27 +195,22 @@ def _is_own(ip: str) -> bool:
     return any(each.code is Unmet.ADDRESS_TAKEN for each in address.inspect(ip, ask_network=False).obstacles)
 
 
-def list_staying(found: Record, folders: Iterable[str], root: str) -> Iterator[str]:
-    """Yield the names of those written folders and volumes that do not go with the record."""
+def list_staying(found: Record, services: Collection[str], folders: Iterable[str], root: str) -> Iterator[str]:
+    """Yield the names of the folders and volumes which these services write, and which do not go with the record.
+
+    An anonymous volume counts even while it is empty, because a crash can come right after its first write.
+    """
     anonymous = {project.locate_volume(root, name): name for name in found.anonymous}
     named = {*folders} - anonymous.keys() - {os.path.realpath(found.invocation.folder)}
-    for each in sorted(named | {folder for folder, name in anonymous.items() if name in found.filled}):
-        if follows(found.invocation.name, Path(each)):
+    own = {folder for folder, name in anonymous.items() if found.anonymous[name][0] in services}
+    for each in sorted(named | own if found.takes_all_volumes else named):
+        if places.follows(found.invocation.name, Path(each)):
             continue
         if each in anonymous:
             service, _, path = found.anonymous[anonymous[each]]
             yield f"the anonymous volume of {service} at {path}"
         else:
             yield f"the volume {Path(each).parent.name}" if Path(each).is_relative_to(root) else each
-
-
-def follows(name: str, path: Path) -> bool:
-    """Return whether a path is on the volume or in the mirror that has a project's record."""
-    if not presence.exists(path):
-        return False
-    if mirrored.is_used(name):
-        return mirrored.is_source_of(path)
-    return path.stat().st_dev == (facts.HOME / name).stat().st_dev
 
 
 def list_lacks(needs: Order | Survey) -> Iterator[str]:

@@ -15,6 +15,7 @@ from typing import Any, Final
 
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.containers.duties import LASTING, Duty
+from agents.services.compose import facts
 from agents.services.compose.facts import Survey
 from agents.storage.drbd.facts import mistakes
 from agents.storage.mirror.scope import is_within
@@ -25,6 +26,8 @@ SHARED_SPACES: Final = frozendict({"network_mode": "NetworkMode", "ipc": "IpcMod
 """The keys with which a service joins another one's container, each with its name in the engine."""
 MAX_NAMED: Final = 8
 """A sentence names so many variables."""
+STAND_IN: Final = "stand-in"
+"""The hash of a container that only hands anonymous volumes on (`volumes`)."""
 _ANONYMOUS: Final = re.compile("[0-9a-f]{64}")
 _OF_EACH_NODE: Final = ("/etc/localtime", "/etc/timezone")
 _SOCKETS: Final = ("docker.sock", "podman.sock", "containerd.sock")
@@ -335,7 +338,9 @@ class _Findings:
             self._volumes |= {name} if volume["driver"] != "local" else set()
         options = volume.get("driver_opts") or {}
         if _is_plain(volume):
-            self._folders.add(locate_volume(self._site.root, name))
+            folder = locate_volume(self._site.root, name)
+            if not is_within(self._site.look(folder)[0], str(facts.HOME)):  # Otherwise it follows with the record.
+                self._folders.add(folder)
         elif {"bind", "rbind"} & set(options.get("o", "").split(",")):
             self.add_path(user, os.path.normpath(options.get("device", "/")), is_written=True)
         elif options.get("type") != "tmpfs":

@@ -30,7 +30,7 @@ from agents.common.linux import durable, presence
 from agents.runner.containers.engine import Container
 from agents.services.compose import docker, facts, mirrored
 from agents.services.compose.docker import Invocation
-from agents.services.compose.project import Json, is_one_off, read_label, read_slot
+from agents.services.compose.project import STAND_IN, Json, is_one_off, read_label, read_slot
 
 FILE: Final = "record.json"
 
@@ -60,39 +60,39 @@ class Record:
     """Both have the request that creates each one, by its name."""
     anonymous: Mapping[str, Sequence[str]] = frozendict()
     """The service, the number of the container and the path of each anonymous volume."""
-    filled: Sequence[str] = ()
-    """Those of them that follow, or have data. No other node starts the project without them."""
     takes_all_volumes: bool = False
     """False if 0.6.0 has made the set-up. Its user has agreed that external and anonymous volumes stay on a node."""
+    has_failed: bool = False
+    faults: Sequence[float] = ()
+    """Whether its last start has failed, and when its monitor has lately (`patience`)."""
 
     @property
     def wanted(self) -> dict[str, str]:
         """A name for each id of an image."""
         return {image: name for name, image in (*self.helpers.items(), *self.images.values())}
 
-    def with_anonymous(self, containers: Sequence[Json], is_filled: Callable[[Json, str], bool]) -> Record:
+    def with_anonymous(self, containers: Sequence[Json]) -> Record:
         """Return the record with the anonymous volumes of these containers. A removed container keeps its entries."""
-        own = [each for each in containers if not is_one_off(each) and read_label(each, "service") in self.images]
-        slots = set(map(read_slot, own))
+        own = (each for each in containers if not is_one_off(each) and read_label(each, "service") in self.images)
+        newest = {read_slot(each): each for each in sorted(own, key=_created_s)}  # Compose may be replacing one.
         found = {
             name: each
             for name, each in self.anonymous.items()
-            if each[0] in self.images and tuple(each[:2]) not in slots
+            if each[0] in self.images and tuple(each[:2]) not in newest
         }
-        filled = set(self.filled)
         # With `volumes_from`, a container also has those of another one.
-        for each in sorted(own, key=lambda each: bool((each.get("HostConfig") or {}).get("VolumesFrom"))):
+        for each in sorted(newest.values(), key=lambda each: bool((each.get("HostConfig") or {}).get("VolumesFrom"))):
             for name, path in docker.list_anonymous(each).items():
                 found.setdefault(name, [*read_slot(each), path])
-                filled |= {name} if name in filled or is_filled(each, name) else set()
-        return replace(self, anonymous=found, filled=sorted(filled & found.keys()))
+        return replace(self, anonymous=found)
 
     def with_containers(
         self, node: str, containers: Sequence[Json], absent_s: float, is_newer: Callable[[str, str], bool]
     ) -> Record:
         """Return the record after a look at a node's containers. `absent_s`: when the data were last elsewhere."""
         images, invocation, last = dict(self.images), self.invocation, self.node
-        for each in sorted(containers, key=_created_s):
+        real = (each for each in containers if read_label(each, "config-hash") != STAND_IN)
+        for each in sorted(real, key=_created_s):
             if each["Id"] in self.seen.get(node, ()) or (node != self.node and _created_s(each) < absent_s):
                 continue
             service, name = read_label(each, "service"), each["Config"]["Image"]
@@ -150,17 +150,19 @@ def change(project: str, edit: Callable[[Record], Record], first: Record | None 
 
 
 def note_containers(project: str, node: str) -> Record | None:
-    """Note the images of new containers."""
+    """Note the images and the anonymous volumes of new containers."""
     absence, now_s = facts.RUN / f"{project}.absent", time.time()
 
     def edit(record: Record) -> Record:
         listed = docker.list_containers(project)
-        if sorted(each["Id"] for each in listed) == record.seen.get(node):
+        # A record of 0.6.0 has seen containers without noting their volumes.
+        if record.takes_all_volumes and sorted(each["Id"] for each in listed) == record.seen.get(node):
             return record
         absent_s = (
             absence.stat().st_mtime if presence.exists(absence) else now_s - time.clock_gettime(time.CLOCK_BOOTTIME)
         )
-        return record.with_containers(node, docker.describe(listed), absent_s, docker.is_newer)
+        noted = record.with_containers(node, containers := docker.describe(listed), absent_s, docker.is_newer)
+        return noted.with_anonymous(containers) if noted.node == node else noted
 
     if (found := change(project, edit)) is None:
         facts.RUN.mkdir(0o700, exist_ok=True)

@@ -25,6 +25,7 @@ from agents.services.compose import (
     docker,
     facts,
     images,
+    late_volumes,
     leftovers,
     mirrored,
     neighbours,
@@ -233,9 +234,7 @@ def _write_record(name: str, node: str) -> None:
         new = old.with_containers(node, containers, 0, docker.is_newer)
         noted = {**first.with_containers(node, containers, 0, docker.is_newer).images, **new.images}
         new = replace(new, images={each: noted[each] for each in services}, chosen=services, takes_all_volumes=True)
-        new = outlook.note_anonymous(
-            replace(new, invocation=replace(new.invocation, home=first.invocation.home)), containers
-        )
+        new = replace(new, invocation=replace(new.invocation, home=first.invocation.home)).with_anonymous(containers)
         # A plain folder is on the disk of the record, too. So nothing counts as following yet.
         look = outlook.judge(
             new.invocation, config, services, containers, outlook.read_site(new.invocation, "", lambda _: False)
@@ -310,6 +309,8 @@ def _remove_project(order: Order, settings: Settings) -> None:
     if order.home not in ("", *settings.read_names(settings.node)):
         leftovers.remove_empty(name, set())
     elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
+        for volume in late_volumes.list_all(name):
+            late_volumes.give_back(name, volume)
         _restore_policies(found)
     _remove_unit(facts.name_unit(name))
     boot_guard.release(facts.name_unit(name))

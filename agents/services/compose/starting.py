@@ -18,6 +18,7 @@ import time
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import ExitStack, suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -37,6 +38,8 @@ from agents.services.compose import (
     mirrored,
     networks,
     outlook,
+    patience,
+    places,
     project,
     record,
     volumes,
@@ -46,8 +49,8 @@ from agents.services.compose.project import Json
 from agents.services.compose.record import Record
 from agents.services.compose.volumes import Anonymous
 
-MARGIN_S: Final = 20
-"""A start gives up so long before systemd would, so that it can say why."""
+LIMIT_S: Final = facts.START_S - 20
+"""A start gives up before systemd would, so that it can say why."""
 LOOK_S: Final = 1
 KEPT_LINES: Final = 60
 SIDE_S: Final = 120
@@ -59,7 +62,7 @@ def locate_adoption(name: str) -> Path:
     return facts.RUN / f"{name}.adopt"
 
 
-def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S - MARGIN_S) -> None:
+def start(settings: Settings, exchange: Exchange, limit_s: float = LIMIT_S) -> None:
     """Return when the project's health checks pass. Raise StepError."""
     name, end_s = settings.name, time.monotonic() + limit_s
     if mirrored.is_used(name) and not mirrored.is_source_of(facts.HOME / name):
@@ -72,12 +75,16 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = facts.START_S
         raise StepError(f"the files of {name} have none of the services that have run")
     root, last, has_moved = docker.read_root(), settings.describe(found.node), found.node != settings.node
     found = replace(found, images={each: found.images[each] for each in services})
-    _need_images(found, last, exchange)
-    if has_moved:
-        _need_folders(found, last, config)
     networks.create(found.networks)
     volumes.register(found, config, root)
     anonymous = _choose_anonymous(found, root, has_moved=has_moved)
+    try:
+        _need_images(found, last, exchange)
+        if has_moved:
+            _need_folders(found, last, config)
+    except StepError:
+        _prepare_start_by_hand(found, anonymous)
+        raise
     _clear_the_way(found, config, anonymous, has_moved=has_moved)
     record.change(name, lambda old: replace(old, node=settings.node, images={**found.images, **_updated(old, found)}))
     duties.write(facts.name_unit(name), asked := project.read_duties(config, services))
@@ -109,9 +116,17 @@ def _updated(now: Record, used: Record) -> dict[str, Sequence[str]]:
     return {name: image for name, image in now.images.items() if name in used.images}
 
 
-def _advise(found: Record, last: str) -> str:
+def _advise(found: Record, last: str, more: str = "") -> str:
     by_hand = f"{command_line(('cd', found.invocation.folder))} && docker compose up -d"
-    return f"Bring {last} back. Or, to go on with what this node has or can pull:  {by_hand}"
+    return f"Bring {last} back{more}. Or, to go on with what this node has or can pull:  {by_hand}"
+
+
+def _prepare_start_by_hand(found: Record, anonymous: Anonymous) -> None:
+    """Let the `up` of `_advise` inherit the anonymous volumes that have come. It would make empty ones."""
+    missing = anonymous.keys() - set(map(project.read_slot, _list_own(found.invocation.name)))
+    for slot in missing:
+        with suppress(*FAILURES):
+            volumes.create_stand_in(found, slot, anonymous[slot])
 
 
 def _need_images(found: Record, last: str, exchange: Exchange) -> None:
@@ -132,9 +147,8 @@ def _need_folders(found: Record, last: str, config: Json) -> None:
     folders = set(project.survey(config, list(found.images), (), (), site).folders)
     if not found.takes_all_volumes:
         folders -= {project.locate_volume(site.root, each) for each in external}
-        found = replace(found, filled=())
-    for each in outlook.list_staying(found, folders, site.root):
-        raise StepError(f"{each} has its data only on {last}. {_advise(found, last)}")
+    for each in outlook.list_staying(found, found.images, folders, site.root):
+        raise StepError(f"{each} has its data only on {last}. {_advise(found, last, ' and move the service there')}")
 
 
 def _choose_anonymous(found: Record, root: str, *, has_moved: bool) -> Anonymous:
@@ -142,7 +156,7 @@ def _choose_anonymous(found: Record, root: str, *, has_moved: bool) -> Anonymous
 
     def is_here(volume: str) -> bool:
         folder = Path(project.locate_volume(root, volume))
-        return outlook.follows(found.invocation.name, folder) if has_moved else presence.exists(folder)
+        return places.follows(found.invocation.name, folder) if has_moved else presence.exists(folder)
 
     own = {name: each for name, each in found.anonymous.items() if each[0] in found.images}
     return volumes.sort_by_slot({name: each for name, each in own.items() if is_here(name)})
@@ -290,7 +304,8 @@ def main(name: str) -> None:
         return
     try:
         (settings := Settings.load(name)).tell_run_dir()
-        start(settings, Exchange(settings))
+        exchange = Exchange(settings)
+        patience.run(settings, exchange, partial(start, settings, exchange), LIMIT_S)
     except FAILURES as error:
         # A spare removes ended containers, and their logs with them. The journal keeps these lines.
         sys.stderr.writelines(f"{each}\n" for each in logs.read(name, KEPT_LINES))

@@ -10,6 +10,7 @@ the files, and a person's next `up` leaves it alone.
 
 import os
 import stat
+import tarfile
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import replace
 from pathlib import Path
@@ -18,7 +19,7 @@ from typing import Final
 from agents.common.linux import durable, presence
 from agents.runner.containers.container_names import COMPOSE
 from agents.runner.host import StepError
-from agents.services.compose import docker, project, record
+from agents.services.compose import docker, late_volumes, project, record
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
 
@@ -26,6 +27,8 @@ type Slot = tuple[str, str]
 """A service, and the number of one of its containers."""
 type Anonymous = Mapping[Slot, Mapping[str, str]]
 """The path of each anonymous volume, for each container."""
+_EMPTY_IMAGE: Final = "localhost/vigil-stand-in"
+"""A stand-in has this one if the node lacks that of its service."""
 _ANONYMOUS: Final = "com.docker.volume.anonymous"
 """A prune deletes an unused volume with this label, and so the copies of both nodes."""
 
@@ -49,6 +52,8 @@ def register(found: Record, config: Json, root: str) -> None:
     Docker gives the folder of a new volume to root, even if it has data. The record keeps the true owner meanwhile.
     """
     name = found.invocation.name
+    for each in found.anonymous.keys() & late_volumes.list_all(name):
+        late_volumes.link(name, each)
     own = project.list_own_volumes(config, found.images)
     wanted: dict[str, Json] = {each: {} for each in found.anonymous}
     wanted |= {each: {"Labels": {f"{COMPOSE}.project": name, f"{COMPOSE}.volume": key}} for key, each in own.items()}
@@ -78,9 +83,12 @@ def sort_by_slot(anonymous: Mapping[str, Sequence[str]]) -> Anonymous:
 def create_stand_in(found: Record, slot: Slot, paths: Mapping[str, str]) -> None:
     service, number = slot
     labels = {"project": found.invocation.name, "service": service, "container-number": number}
-    labels |= {"oneoff": "False", "config-hash": "stand-in"}
+    labels |= {"oneoff": "False", "config-hash": project.STAND_IN}
     mounts = [docker.format_mount(volume, path) for volume, path in paths.items()]
-    docker.create_idle(found.images[service][1], {f"{COMPOSE}.{key}": each for key, each in labels.items()}, mounts)
+    if not docker.find_image(image := found.images[service][1]) and not docker.find_image(image := _EMPTY_IMAGE):
+        with docker.request("POST", "/images/create", [bytes(tarfile.RECORDSIZE)], fromSrc="-", repo=image) as answer:
+            answer.read()
+    docker.create_idle(image, {f"{COMPOSE}.{key}": each for key, each in labels.items()}, mounts)
 
 
 def check_inherited(name: str, wanted: Anonymous) -> None:

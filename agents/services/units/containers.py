@@ -56,8 +56,8 @@ def added_to(unit: Unit, family: Sequence[Properties]) -> Unit:
 
 def _with_following_volumes(container: Container) -> Container:
     """Count the anonymous volumes of a protected Compose project as named ones, because they can follow."""
-    volumes = tuple(folder for folder, inside in container.private if inside != "/")
-    layer = tuple(each for each in container.private if each[0] not in volumes)
+    volumes = (os.path.realpath(folder) for folder, inside in container.private if inside != "/")
+    layer = tuple(each for each in container.private if each[1] == "/")
     return replace(container, written=(*container.written, *volumes), private=layer)
 
 

@@ -10,6 +10,7 @@ from contextlib import ExitStack, suppress
 from itertools import product
 
 import pytest
+from hosting.docker_hosts import make_docker_hosts
 from hosting.hosts import make_hosts
 from silent_faults.own_processes import PARTS, Trouble
 from silent_faults.site import Site
@@ -40,7 +41,8 @@ class Sites(ExitStack):
         site, self.well = self.well, None
         if site is None or site.workload is not workload:
             self.close()
-            site = Site(self.enter_context(make_hosts(timers=TIMERS)), workload)
+            lab = make_docker_hosts() if workload.has_docker else make_hosts(timers=TIMERS)
+            site = Site(self.enter_context(lab), workload)
         return site
 
 

@@ -50,6 +50,7 @@ PARTS: dict[Workload, tuple[Part, ...]] = {
         Part("messaging", "-m messaging", "messaging/__main__.py", "node-", fenced_if=(Trouble.HUNG, Trouble.UNABLE)),
     ),
     workloads.FOLDER: (keeper("storage.mirror"),),
+    workloads.PROJECT: (keeper("services.compose", "vigil-images-shop.service does not run"),),
     workloads.POSTGRESQL: (keeper("databases.postgresql"),),
     workloads.MARIADB: (keeper("databases.mariadb"),),
 }

@@ -4,6 +4,8 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from pathlib import Path
 
+from hosting import docker_hosts
+from hosting.docker_hosts import DockerHosts
 from hosting.hosts import Hosts
 
 import fencing
@@ -77,6 +79,7 @@ class Workload:
     client: str
     needs: tuple[str, ...] = ()
     has_address: bool = True
+    has_docker: bool = False
 
     def active(self, hosts: Hosts) -> str:
         if not self.has_address:
@@ -127,6 +130,15 @@ def _container(hosts: Hosts) -> None:
     hosts.sh("n1", f"crm protect --container shop {options}")
 
 
+def _project(hosts: Hosts) -> None:
+    assert isinstance(hosts, DockerHosts)
+    web = {"restart": "always", "command": "httpd -f -h /www", "ports": ["8080:80"], "volumes": ["./www:/www"]}
+    hosts.write("shop", {"web": web})
+    hosts.sh("n1", "mkdir /srv/shop/www; echo open > /srv/shop/www/index.html")
+    hosts.compose("shop")
+    hosts.sh("n1", f"crm --force protect --compose /srv/shop --ip {IP}")
+
+
 def _machine(command: str) -> Callable[[Hosts], None]:
     def set_up(hosts: Hosts) -> None:
         xml = hosts.guest("vm").xml
@@ -159,6 +171,7 @@ REDIS = Workload(
     "redis", _redis, f"redis-cli -h {IP} -a of-the-lab del nothing | grep -x 0", ("redis-server", "ocf:heartbeat:redis")
 )
 CONTAINER = Workload("container", _container, PAGE, ("podman", "busybox"))
+PROJECT = Workload("project", _project, PAGE, docker_hosts.NEEDS, has_docker=True)
 MACHINE = Workload(
     "machine", _machine("virsh define /srv/vm.xml; virsh start vm; crm -F protect --vm vm"), _COUNTS, _LIBVIRT, False
 )

@@ -8,8 +8,9 @@ import pytest
 from agents.runner.containers import env_files
 from agents.runner.containers.duties import Duty
 from agents.runner.containers.engine import Container
+from agents.runner.containers.excuses import Excuse
 from agents.runner.repair.containers import REPLACE_S, RESTART_S, Watch
-from agents.runner.repair.projects import JOB_S, ProjectWatch
+from agents.runner.repair.projects import JOB_S, ProjectWatch, apply_excuse
 
 APP = Container("docker", "1", "shop-app-1", running=True, started_s=100, service="app")
 
@@ -86,6 +87,14 @@ def test_only_a_needed_container_that_turns_unhealthy_fails_the_project(is_neede
     watch, asked = ProjectWatch(), {"app": Duty("always", 0, is_needed)}
     watch.judge([replace(APP, health="healthy")], asked, 0)
     assert bool(watch.judge([replace(APP, health="unhealthy")], asked, 1).fault) == is_needed
+
+
+@pytest.mark.parametrize(("failure", "started_s", "starts"), [("", 1, 1), ("no image", 1, 0), ("unhealthy", 100, 1)])
+def test_a_project_with_an_excuse_does_not_fail_and_starts_no_refused_container(failure, started_s, starts):
+    watch, ended = ProjectWatch(), replace(APP, running=False, started_s=started_s, exit_code=1)
+    found, asked = apply_excuse([ended], {"app": Duty("always", 0, True)}, Excuse(50, failure))
+    outcomes = [watch.judge(found, asked, now_s) for now_s in range(0, 100, RESTART_S)]
+    assert (len(outcomes[1].to_start), any(each.fault for each in outcomes)) == (starts, False)
 
 
 @pytest.mark.parametrize(("on_failure", "starts"), [((), 5), ((APP.name,), 0)])

@@ -31,6 +31,17 @@ def _has(container: dict, label: str) -> bool:
     return key in container["Config"]["Labels"] and (not equals or container["Config"]["Labels"][key] == value)
 
 
+def _passes(container: dict, filters: dict) -> bool:
+    volumes = {each.get("Name") for each in container.get("Mounts") or ()}
+    is_meant = container["Id"] in filters.get("id", [container["Id"]]) and volumes >= set(filters.get("volume", ()))
+    return is_meant and all(_has(container, label) for label in filters.get("label", ()))
+
+
+def _read_state(container: dict) -> str:
+    state = container["State"]
+    return "running" if state["Running"] else "exited" if "StartedAt" in state else "created"
+
+
 class MockDocker:
     """An image is as old as its version is low."""
 
@@ -155,20 +166,20 @@ class MockDocker:
     def _containers(self, method: str, rest: str, query: dict, body: bytes) -> object:
         key, _, verb = rest.partition("/")
         if rest == "json":
-            labels = json.loads(query["filters"])["label"]
-            found = (each for each in self.containers.values() if all(_has(each, label) for label in labels))
+            found = (each for each in self.containers.values() if _passes(each, json.loads(query["filters"])))
             return [
                 {
                     "Id": each["Id"],
                     "Names": [each["Name"]],
-                    "State": "running" if each["State"]["Running"] else "exited",
+                    "State": _read_state(each),
+                    "Mounts": each.get("Mounts"),
                 }
                 for each in found
             ]
         if rest == "create":
             return self._create_idle(query.get("name", ""), json.loads(body))
-        if verb == "stop":
-            self.containers[key]["State"]["Running"] = False
+        if verb in ("start", "stop"):
+            self.containers[key]["State"]["Running"] = verb == "start"
             return {}
         if verb == "changes":
             return [{"Path": each, "Kind": 1} for each in self.files.get(key, ())]
@@ -181,6 +192,9 @@ class MockDocker:
     def _images(self, method: str, rest: str, query: dict, body: bytes) -> object:
         if rest == "json":
             return [{"Id": image, "RepoTags": [name]} for name, image in self.names.items()]
+        if rest == "create":
+            self.pull(query["repo"], 27)
+            return {}
         if rest == "load":
             self.images |= set(re.findall(r"^archive of (sha256:\w{64})$", body.decode()))
             return b"{}\n"
@@ -201,8 +215,11 @@ class MockDocker:
         return f"archive of {image}".encode() if verb == "get" else {"Id": image, "Created": created, "Size": 100}
 
     def _volumes(self, method: str, rest: str, _: dict, body: bytes) -> object:
+        name = rest if method == "GET" else json.loads(body)["Name"]
+        made = {"Name": name, "Driver": "local", "Mountpoint": str(folder := self.root / "volumes" / name / "_data")}
         if method == "GET":
-            return {"Name": rest, "Driver": "local"} if rest in self.volumes else None
-        self.volumes.add(name := json.loads(body)["Name"])
-        (self.root / "volumes" / name / "_data").chmod(0o755)
-        return None if self.breaks_after_volume else {}
+            return made if name in self.volumes else None
+        self.volumes.add(name)
+        folder.mkdir(parents=True, exist_ok=True)
+        folder.chmod(0o755)
+        return None if self.breaks_after_volume else made

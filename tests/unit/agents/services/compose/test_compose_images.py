@@ -1,12 +1,15 @@
 """Newer data never meet an older image: the record, the start and the keeper of a project, with a mock of Docker."""
 
+import errno
 import json
+import os
 import shutil
 import socket
 import struct
 import time
 from contextlib import closing, contextmanager, nullcontext
 from dataclasses import replace
+from functools import partial
 from ipaddress import ip_interface
 from pathlib import Path
 from types import SimpleNamespace
@@ -15,12 +18,26 @@ import pytest
 from mock_docker import MockDocker, image_id
 
 from agents.checks.check import Result
-from agents.runner.containers import duties
+from agents.runner.containers import duties, excuses
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError
 from agents.runner.repair.containers import REPLACE_S
 from agents.runner.repair.projects import ProjectWatch
-from agents.services.compose import checks, docker, facts, images, leftovers, logs, mirrored, outlook, record, starting
+from agents.services.compose import (
+    checks,
+    docker,
+    facts,
+    images,
+    keeper,
+    late_volumes,
+    leftovers,
+    logs,
+    mirrored,
+    outlook,
+    patience,
+    record,
+    starting,
+)
 from agents.services.compose.docker import Invocation
 from agents.services.compose.images import Exchange, Settings
 from agents.services.compose.keeper import RETRY_S, Keeper, Listener
@@ -266,7 +283,7 @@ def test_a_volume_keeps_its_mode_also_if_its_first_start_breaks_off(engine):
     engine.breaks_after_volume = True
     with pytest.raises(StepError):
         starting.start(HERE, Peer(engine, 1))
-    starting.start(HERE, Peer(engine))
+    starting.start(HERE, Peer(engine, 1))
     assert (folder.stat().st_mode & 0o777, record.read("shop").owners) == (0o700, {})
 
 
@@ -496,23 +513,160 @@ def test_an_anonymous_volume_that_follows_is_given_to_the_new_container(engine):
     )
 
 
-@pytest.mark.parametrize(
-    ("text", "is_of_0_6", "starts"), [("rows", False, False), ("", False, True), ("rows", True, True)]
-)
-def test_only_data_in_an_anonymous_volume_that_stays_keep_a_spare_from_starting(
-    engine, promote, text, is_of_0_6, starts
+@pytest.mark.parametrize("text", ["rows", ""])
+@pytest.mark.parametrize("is_of_0_6", [False, True])
+def test_an_anonymous_volume_that_stays_keeps_a_spare_from_starting_even_if_it_was_empty(
+    engine, promote, text, is_of_0_6
 ):
     promote()
     with_anonymous(engine, text)
     record.change("shop", lambda old: replace(old, takes_all_volumes=not is_of_0_6))
     Keeper(HERE, Peer(engine)).do_round(0)
-    assert [
-        "anonymous volume of web at /state does not follow" in each for each in outlook.read("shop")["problems"]
-    ] == [True] * bool(text)
+    told = ["anonymous volume of web at /state does not follow" in each for each in outlook.read("shop")["problems"]]
+    assert told == [True] * (not is_of_0_6)
     move_away(engine)
-    with nullcontext() if starts else pytest.raises(StepError, match="has its data only on n1"):
+    with nullcontext() if is_of_0_6 else pytest.raises(StepError, match="has its data only on n1"):
         starting.start(HERE, Peer(engine))
-    assert bool(engine.started) == starts
+    assert bool(engine.started) == is_of_0_6
+
+
+def test_the_start_by_hand_after_a_refusal_inherits_the_anonymous_volumes(engine):
+    with_anonymous(engine, "rows")
+    Keeper(HERE, Peer(engine)).do_round(0)
+    move_away(engine)
+    engine.images.clear()
+    with pytest.raises(StepError, match="which is missing"):
+        starting.start(HERE, Peer(engine))
+    (stand_in,) = engine.containers.values()
+    assert (docker.list_anonymous(stand_in), recorded()) == ({UNNAMED: "/state"}, 1)
+
+
+@pytest.fixture
+def late(engine, promote):
+    """Return a container that `up` has just created after a `down`, and the folder of its new volume."""
+    promote()
+    folder = with_anonymous(engine, "of the image")
+    engine.volumes.add(UNNAMED)
+    (made,) = engine.containers.values()
+    made["State"] = {"Running": False}
+    return made, folder
+
+
+def announce(container):
+    keeper.note_creation(HERE, {"ID": container["Id"], "Attributes": {}})
+
+
+def test_a_new_anonymous_volume_follows_from_its_first_write(engine, late):
+    made, folder = late
+    announce(made)
+    (folder / "new").write_text("first")
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert outlook.read("shop")["problems"] == [] and list(folder.parent.iterdir()) == [folder]
+    move_away(engine)
+    shutil.rmtree(folder.parent)
+    engine.volumes.clear()
+    starting.start(HERE, Peer(engine))
+    assert [(folder / each).read_text() for each in ("rows", "new")] == ["of the image", "first"]
+    assert [docker.list_anonymous(each) for each in engine.containers.values()] == [{UNNAMED: "/state"}]
+
+
+@pytest.mark.parametrize("is_running", [True, False])
+def test_a_container_that_was_quicker_keeps_its_volume_and_that_is_told(engine, late, is_running):
+    made, folder = late
+    first = os.open(folder, os.O_RDONLY)
+    if is_running:
+        made["State"] = {"Running": True}
+    late_volumes.take("shop", made["Id"])
+    Path(f"/proc/self/fd/{first}/new").write_text("first")
+    os.close(first)
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert (folder / "new").read_text() == "first" and list(folder.parent.iterdir()) == [folder]
+    assert not late_volumes.list_all("shop") and "does not follow" in outlook.read("shop")["problems"][0]
+
+
+@pytest.mark.parametrize("is_other_disk", [False, True])
+def test_a_late_volume_that_is_no_longer_used_becomes_a_plain_one(engine, late, monkeypatch, is_other_disk):
+    made, folder = late
+    announce(made)
+    (folder / "new").write_text("first")
+    exchange = late_volumes.syscalls.exchange
+
+    def across_disks(one, other):
+        if Path(one).parent != Path(other).parent:
+            raise OSError(errno.EXDEV, "another file system")
+        exchange(one, other)
+
+    monkeypatch.setattr(late_volumes.syscalls, "exchange", across_disks if is_other_disk else exchange)
+    engine.containers.clear()
+    Keeper(HERE, Peer(engine)).do_round(0)
+    assert folder.is_symlink()
+    engine.create("web", "shop")
+    Keeper(HERE, Peer(engine)).do_round(1)
+    assert not folder.is_symlink() and (folder / "new").read_text() == "first"
+    assert (list(folder.parent.iterdir()), list((facts.HOME / "shop/volumes").iterdir())) == ([folder], [])
+
+
+UNIT = facts.name_unit("shop")
+
+
+class DeadPeer(Peer):
+    def ask_wanted(self):
+        raise OSError("no connection")
+
+
+def start_among_others(peer):
+    for name in ("shop", "wiki"):
+        replace(HERE, name=name, keeper="shop").save()
+    patience.run(replace(HERE, keeper="shop"), peer, partial(starting.start, HERE, peer), 5)
+
+
+def told_failure(engine):
+    Keeper(HERE, Peer(engine)).do_round(0)
+    return json.loads(checks.locate_report("shop").read_bytes())["failure"]
+
+
+def test_a_project_that_cannot_start_fails_its_service_only_once(engine):
+    arrive(1)
+    engine.broken.add("web")
+    with pytest.raises(StepError, match="web cannot start"):
+        start_among_others(Peer(engine, 1))
+    start_among_others(Peer(engine, 1))
+    assert "web cannot start" in told_failure(engine)
+    engine.create("web", "shop", created_s=time.time())
+    assert (told_failure(engine), excuses.read(UNIT), record.read("shop").has_failed) == ("", None, False)
+
+
+def test_without_a_spare_the_others_go_on_at_once(engine):
+    arrive(1)
+    start_among_others(DeadPeer(engine))
+    assert "which is missing" in told_failure(engine) and not engine.started
+
+
+def test_a_dead_engine_and_a_project_that_is_alone_have_no_excuse(engine):
+    arrive(1)
+    with pytest.raises(StepError, match="which is missing"):
+        patience.run(HERE, DeadPeer(engine), partial(starting.start, HERE, DeadPeer(engine)), 5)
+    (docker.RUN / "docker.pid").unlink()
+    with pytest.raises(StepError, match="Docker does not run"):
+        start_among_others(DeadPeer(engine))
+    assert excuses.read(UNIT) is None
+
+
+def test_a_project_that_keeps_failing_is_restarted_then_moved_and_then_left_to_itself(engine):
+    arrive(1)
+
+    def recover():
+        excuses.note_fault(UNIT)
+        start_among_others(Peer(engine, 1))
+
+    start_among_others(Peer(engine, 1))
+    recover()
+    with pytest.raises(StepError, match="has to move"):
+        recover()
+    start_among_others(Peer(engine, 1))
+    assert excuses.read(UNIT) is None
+    recover()
+    assert excuses.read(UNIT).failure == ""
 
 
 def leave_container(engine, files):
@@ -602,8 +756,8 @@ def test_only_a_service_that_a_port_needs_fails_the_start(engine, broken, starte
 
 
 def test_one_keeper_answers_only_for_the_projects_of_its_service(engine):
-    for name, keeper in (("wiki", "shop"), ("other", "")):
-        replace(HERE, name=name, keeper=keeper).save()
+    for name, first in (("wiki", "shop"), ("other", "")):
+        replace(HERE, name=name, keeper=first).save()
     sent = []
     for name in ("wiki", "other", "../shop"):
         asking = SimpleNamespace(identify=lambda _: "n1", receive=lambda each=name: {"project": each})
