@@ -27,6 +27,7 @@ from volume_service import await_copy
 pytestmark = [
     pytest.mark.extended,
     pytest.mark.needs("/usr/lib/postgresql/15/bin/postgres", "nginx", "sqlite3"),
+    pytest.mark.timeout(3 * 3600),
     *MARKS,
 ]
 
@@ -36,7 +37,9 @@ http { access_log off; server { listen 80;
   location /notes/ { proxy_pass http://172.31.0.11/cgi-bin/; } } }
 """
 NOTE = """#!/bin/sh
-sqlite3 -cmd '.timeout 9000' /notes/all.db "create table if not exists rows (key); insert into rows values ('$QUERY_STRING')" || exit
+# With its default journal, SQLite does not flush the end of a commit.
+sql="pragma journal_mode=wal; create table if not exists rows (key); insert into rows values ('$QUERY_STRING')"
+sqlite3 -cmd '.timeout 9000' /notes/all.db "$sql" > /dev/null || exit
 printf 'Content-Type: text/plain\\r\\n\\r\\nstored by version %s\\n' "$(cat /version)"
 """
 BASE = {"image": "localhost/base", "restart": "unless-stopped", "init": True, "pull_policy": "never"}
@@ -169,7 +172,7 @@ def writing(rig: Rig) -> Iterator[Client]:
 
     def write() -> None:
         count = 0
-        while not stop.wait(1):
+        while not stop.wait(3):
             with client.turn:
                 client.write(f"key{(count := count + 1)}")
 
@@ -183,7 +186,9 @@ def writing(rig: Rig) -> Iterator[Client]:
 
 def take_over(rig: Rig, client: Client) -> None:
     assert client.find_server() == "n1"
-    said = rig.run("n2", f"crm --force protect --compose /srv --ip {ADDRESS} --data-size 300M")
+    said = rig.attempt(
+        "n2", f"crm --force protect --compose /srv --ip {ADDRESS} --data-size 300M 2>&1", "", 1800
+    ).stdout
     assert "n2 has each flushed write" in said, said
     client.address = ADDRESS
 

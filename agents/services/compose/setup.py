@@ -306,11 +306,11 @@ def remove(order: Order) -> None:
 
 def _remove_project(order: Order, settings: Settings) -> None:
     name, folder = order.name, facts.HOME / order.name
+    for volume in late_volumes.list_all(name):  # Even a mirror's copy may be the last one.
+        late_volumes.give_back(name, volume)
     if order.home not in ("", *settings.read_names(settings.node)):
         leftovers.remove_empty(name, set())
     elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
-        for volume in late_volumes.list_all(name):
-            late_volumes.give_back(name, volume)
         _restore_policies(found)
     _remove_unit(facts.name_unit(name))
     boot_guard.release(facts.name_unit(name))
