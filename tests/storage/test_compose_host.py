@@ -194,7 +194,8 @@ def take_over(rig: Rig, client: Client) -> None:
 
 
 def drill(rig: Rig, client: Client) -> None:
-    assert "On n2, shop-db-1 runs" in rig.run(client.await_spare(), "crm --force drill docker")
+    home = client.await_spare()
+    assert f"On {other(home)}, shop-db-1 runs" in rig.run(home, "crm --force drill docker")
 
 
 def survive_power_cut(rig: Rig, client: Client) -> None:
@@ -266,18 +267,10 @@ def leave(rig: Rig, client: Client) -> None:
 
 
 def rename_spare(rig: Rig, client: Client) -> None:
-    spare = other(home := client.await_spare())
-
-    def rename(old: str, new: str) -> None:
-        rig.run(home, f"crm --force cluster rename {old} {new}")
-        rig.wait(spare, "! systemctl is-active vigild")
-        rig.run(spare, "crm cluster start")
-        rig.wait(home, f"crm_node -l | grep '{new} member'")
-        settle(rig, home)
-
-    rename(spare, "alpha")
-    assert "On alpha, shop-db-1 runs" in rig.run(client.await_spare(), "crm --force drill docker")
-    rename("alpha", spare)
+    """DRBD's handlers would no longer find the node, so the cluster names the way around."""
+    home = client.find_server()
+    refused = rig.attempt(home, f"crm --force cluster rename {other(home)} alpha")
+    assert refused.returncode and "First:  crm unprotect docker" in refused.stderr, refused.stderr
 
 
 def give_back(rig: Rig, client: Client) -> None:

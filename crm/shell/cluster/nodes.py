@@ -19,6 +19,7 @@ lazy from crm.config.check import NODE_NAME
 lazy from crm.forecast.review.command import review
 lazy from crm.shell import changes, named_risks
 lazy from crm.shell.commands import node as nodes
+lazy from crm.workflows.protect.data import renaming as volumes
 
 MOVES: Final = "What runs there moves to other nodes."
 Force = Annotated[bool, typer.Option("--force", "-F", help="Do not ask before the node's services move.")]
@@ -117,6 +118,8 @@ def rename(
         raise ShellError(f"there is a node {name} already")
     _check_other(shell, node, "rename")
     _check_absent(shell, node, absent)
+    if obstacles := list(volumes.list_obstacles(shell.live, shell.session.query_cib(), node, name)):
+        raise ShellError("\n".join(obstacles))
     _check_change(shell, operation="rename", name=node, new_name=name, force=bool(absent))
     lost, named = _cost(shell, node, force=force)
     leaves = f" It leaves the cluster for that. {lost or MOVES}" if _is_member(shell, node) else ""

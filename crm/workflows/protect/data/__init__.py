@@ -10,6 +10,8 @@ moving          what both directions share: the stop of the service for the last
 service_volume  a service with its volume, and the proof
 adopt           plans `crm protect`
 adding          plans it for further folders
+dropping        moves the folders of one unit off a volume
+renaming        says why a node with a volume keeps its name
 release         plans `crm unprotect`
 maintenance     plans `crm data grow`, `compare`, `repair` and `keep`
 rescue          plans the ways back from the loss of a node, and from a damaged file system

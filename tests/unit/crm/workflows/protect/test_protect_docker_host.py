@@ -12,7 +12,7 @@ from agents.services.compose.facts import Host, Neighbour, Order, Survey, find_p
 from agents.services.units.facts import Address, Machine, Unit
 from agents.storage.drbd.facts import MIB, Gauge
 from crm.policy.forecast import rounds
-from crm.workflows.protect.data import resources
+from crm.workflows.protect.data import renaming, resources
 from crm.workflows.protect.service import services
 
 LEAVE = f"--force unprotect {name_unit('wiki')}"
@@ -102,6 +102,15 @@ def test_a_project_that_shares_a_written_folder_cannot_leave(monkeypatch, capsys
     cluster.changes.clear()
     assert crm(LEAVE) and not cluster.changes
     assert "shop writes /srv/photos, too" in capsys.readouterr().err
+
+
+def test_a_node_with_the_volume_can_only_get_the_name_that_drbd_knows(monkeypatch):
+    cluster = Cluster(monkeypatch, "shop")
+    assert not list(renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha"))
+    assert crm("--force protect --compose /srv/shop") == 0
+    (refusal,) = renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha")
+    assert "crm unprotect shop" in refusal
+    assert not list(renaming.list_obstacles(cluster, cluster.cib, "n1", "n1"))
 
 
 def test_the_printed_command_goes_on_with_a_project_that_has_left_its_group(monkeypatch):
