@@ -31,7 +31,7 @@ import counting_databases
 from folder_nodes import Node
 
 RATE = 20
-LOOK_S, TURN_S, IDLE_S = 0.02, 5.0, 5.0
+LOOK_S, IDLE_S = 0.02, 5.0
 CASES = ("wal:50", "journal:50", "wal:1000", "lmdb:50", "leveldb:50")
 
 
@@ -62,20 +62,17 @@ class Site:
         loss = f"loses {statistics.median(losses):.1f} s, at most {max(losses):.1f} s" if losses else "has no moment"
         return "{}; longest commit {:.0f} ms (alone {:.0f} ms); CPU {:.0%}".format(loss, *longest, cpu)
 
-    def at_full_speed(self, turns: int) -> str:
-        counts, losses = {self._alone: 0, self._mirrored: 0}, []
+    def at_full_speed(self, turns: int, turn_s: float) -> str:
+        rates = {self._alone: list[float](), self._mirrored: list[float]()}
         for folder in (self._alone, self._mirrored) * turns:
             self._catch_up()
             with self._writing(folder, 0) as commits:
-                if folder == self._mirrored:
-                    losses += self._losses(TURN_S) or [TURN_S]
-                else:
-                    time.sleep(TURN_S)
-            counts[folder] += bisect.bisect([end for _, _, end in commits], commits[0][1] + TURN_S)
-        alone, mirrored = (each / turns / TURN_S for each in counts.values())
-        return (
-            f"{mirrored:.0f} of {alone:.0f} commits a second ({mirrored / alone:.2f}), loses up to {max(losses):.1f} s"
-        )
+                time.sleep(turn_s)
+            rates[folder].append(bisect.bisect([end for _, _, end in commits], commits[0][1] + turn_s) / turn_s)
+        alone, mirrored = map(statistics.mean, rates.values())
+        ratios = [with_mirror / without for without, with_mirror in zip(*rates.values(), strict=True)]
+        spread = f"{min(ratios):.2f} to {max(ratios):.2f} in single turns"
+        return f"{mirrored:.0f} of {alone:.0f} commits a second ({mirrored / alone:.2f}; {spread})"
 
     def idle(self) -> str:
         self._catch_up()
@@ -132,8 +129,9 @@ class Site:
 def main() -> None:
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("cases", nargs="*", default=CASES, metavar="KIND:MEGABYTES")
-    parser.add_argument("--seconds", type=float, default=40)
-    parser.add_argument("--turns", type=int, default=3)
+    parser.add_argument("--seconds", type=float, default=20)
+    parser.add_argument("--turns", type=int, default=4)
+    parser.add_argument("--turn-seconds", type=float, default=4)
     options = parser.parse_args()
     for case in options.cases:
         kind, _, megabytes = case.partition(":")
@@ -141,7 +139,7 @@ def main() -> None:
             site = Site(stack, kind, int(megabytes))
             steps = {
                 f"{RATE} commits a second": lambda site=site: site.at_a_steady_rate(options.seconds),
-                "full speed": lambda site=site: site.at_full_speed(options.turns),
+                "full speed": lambda site=site: site.at_full_speed(options.turns, options.turn_seconds),
                 "idle": site.idle,
             }
             for name, step in steps.items():

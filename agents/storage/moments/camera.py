@@ -20,7 +20,7 @@ from agents.storage.moments.taking import NoMoment, Part, Taker
 
 REST: Final = 5
 """After an attempt, the next one should wait for so many times its processor time. That includes the pauses."""
-MIN_REST_S, MAX_REST_S = 0.4, 20.0
+MIN_REST_S, MAX_REST_S = 0.6, 20.0
 _START: Final = "import sys; sys.path.insert(0, sys.argv[1]); from agents.storage.moments.camera import main; main()"
 
 

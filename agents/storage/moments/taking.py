@@ -132,7 +132,7 @@ class Taker:
             if number == FREE_PASSES and busy - self._writers.written:
                 self._search(fully=True)
             may_pause = number >= FREE_PASSES and len(self.paused_s) < MAX_PAUSES
-            if may_pause and self._writers.pids and self._cost_s(busy) < WORK_S:
+            if may_pause and self._fits_into_pause(self._due()):
                 with suppress(TooSlow):
                     if not (busy := self._paused_pass()):
                         self._shortcuts = SHORTCUTS
@@ -140,7 +140,7 @@ class Taker:
                 self._search(fully=True)
             elif not (busy := self._free_pass(is_first=not number)):
                 return
-            for name in busy - read if number else ():
+            for name in busy - read:
                 if self._cost_s([name]) > WORK_S / 2 and self._seen[name].has_wal:
                     readers.enter_context(sqlite_reader.reading(name))
                     read.add(name)
@@ -152,13 +152,18 @@ class Taker:
     def _takes_shortcut(self) -> bool:
         """Return whether a pause at once has given the moment."""
         left, self._shortcuts = self._shortcuts, 0
-        due = [name for name, each in self._list().items() if self._is_due(name, each)] if left else []
-        if due and self._writers.pids and self._cost_s(due) < WORK_S:
+        if left and (due := self._due()) and self._fits_into_pause(due):
             with suppress(TooSlow):
                 if not self._paused_pass():
                     self._shortcuts = left - 1
                     return True
         return False
+
+    def _due(self) -> list[str]:
+        return [name for name, each in self._list().items() if self._is_due(name, each)]
+
+    def _fits_into_pause(self, names: Collection[str]) -> bool:
+        return bool(self._writers.pids) and self._cost_s(names) < WORK_S
 
     def _search(self, *, fully: bool = False) -> None:
         self._writers.search({name: each.st_ino for name, each in self._list().items()}, fully=fully)
