@@ -51,6 +51,7 @@ _FORMATS: Final = (
     *_OF_ONE_FILE,
     (16, bytes.fromhex("edda0ced")),  # Bolt
     (0, b"MANIFEST-"),  # the file CURRENT of LevelDB and RocksDB
+    (4, bytes.fromhex("00abcdef")),  # DETS, such as the file schema.DAT of Mnesia
 )
 """Offset and mark of some formats. Such a file counts as soon as it is open, before its first write."""
 TEXT_BYTES: Final = 4 * BLOCK
@@ -59,6 +60,8 @@ _NOT_IN_TEXT: Final = re.compile(rb"[\x00-\x06\x0e-\x1a\x1c-\x1f]")
 _SQLITE_PART: Final = re.compile(r"(?<=[^/])-(wal|shm|journal)$")
 _NUMBERS: Final = re.compile(r"[0-9a-f]*[0-9][0-9a-f]*")
 _MANIFEST: Final = re.compile(r"/MANIFEST-\d+$")
+_MNESIA_LOG: Final = re.compile(r"/(LATEST|PREVIOUS)\.LOG$")
+"""Mnesia commits into these. They are named like logs, and can be replaced every few seconds."""
 _LEVEL_LOG: Final = re.compile(r"/\d+\.log$")
 _DISPENSABLE: Final = re.compile(
     r"[/._-](lock|lck|pid)(file|\.mdb)?$|/\.[^/]+\.sw[a-p]$|/dovecot[.-][^/]*$", re.IGNORECASE
@@ -95,7 +98,12 @@ class Sample(NamedTuple):
 
 def main_file(name: str) -> str:
     """Return the file by which a store is named, for each of its known parts."""
-    return _MANIFEST.sub("/CURRENT", _SQLITE_PART.sub("", name))
+    return _MNESIA_LOG.sub("/schema.DAT", _MANIFEST.sub("/CURRENT", _SQLITE_PART.sub("", name)))
+
+
+def witness_of(part: str) -> str:
+    """Return the file that each transaction changes. SQLite's readers also make and remove its other files."""
+    return _SQLITE_PART.sub("", part)
 
 
 def has_format(name: str) -> bool:
@@ -105,7 +113,7 @@ def has_format(name: str) -> bool:
 
 def is_known(name: str) -> bool:
     """Return whether a file is a store by its format alone. One in a cache, or a rotated copy, does not count."""
-    return not _is_expendable(name) and has_format(name)
+    return not is_expendable(name) and has_format(name)
 
 
 def can_tear(name: str) -> bool:
@@ -113,7 +121,7 @@ def can_tear(name: str) -> bool:
 
     A list of leases, or a log that was taken for a store, only lacks its last lines, like each late file.
     """
-    if _is_expendable(name):
+    if is_expendable(name):
         return False
     return has_format(name) or bool(_NOT_IN_TEXT.search(_head(name, TEXT_BYTES).rstrip(b"\0")))
 
@@ -123,14 +131,14 @@ def place_of(store: str) -> str:
 
     Nothing tells which files belong to an index or to an unknown format, so all files of its folder count.
     """
-    if _is_expendable(store):
+    if is_expendable(store):
         return ""
     head = _head(store)
     is_alone = any(head.startswith(mark, offset) for offset, mark in _OF_ONE_FILE) or not can_tear(store)
     return store if is_alone else places.whole_folder(store)
 
 
-def _is_expendable(name: str) -> bool:
+def is_expendable(name: str) -> bool:
     return bool(scratch_files.top_of(name)) or scratch_files.is_rotated(name)
 
 

@@ -8,6 +8,7 @@ can repair them. `VIGIL_POWER_CUTS` has the number of cuts.
 import json
 import os
 import random
+import re
 import shutil
 from functools import partial
 from pathlib import Path
@@ -60,6 +61,7 @@ class Counters:
     def runs(self, kind):
         """Return the acknowledged commits after each start. An application checks its database before it writes."""
         texts = (self._shared / f"{kind}.commits").read_text().split("started\n")[1:]
+        assert not any(re.search("[a-z]{3}", each) for each in texts), f"{kind} has failed: {texts[-1][-2000:]}"
         return [[int(line.split()[0]) for line in text.split("\n")[:-1]] for text in texts]
 
     def lost_by_failover(self, kind, starts):

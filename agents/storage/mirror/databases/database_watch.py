@@ -152,9 +152,10 @@ class DatabaseWatch:
         return [*found, *embedded_databases.without_journals(appended, (*found, *self._copy.notes.stores))]
 
     def _reopened(self, changes: Iterable[str], now: float) -> Iterator[str]:
-        """Yield the databases whose journal comes and goes, as those of PHP applications do."""
-        for name in {main for each in changes if (main := embedded_databases.main_file(each)) != each}:
-            if embedded_databases.has_format(name) and (entry := tree.look(name)):
+        """Yield the databases whose journal comes and goes, as with Mnesia, or SQLite in a PHP application."""
+        parts = {main: each for each in changes if (main := embedded_databases.main_file(each)) != each}
+        for name, part in parts.items():
+            if embedded_databases.has_format(name) and (entry := tree.look(embedded_databases.witness_of(part))):
                 self._transactions.setdefault(name, {}).setdefault(f"{entry.mtime_ns} {entry.size}", now)
         for name in list(self._transactions):
             recent = {key: at for key, at in self._transactions.pop(name).items() if now - at < TRANSACTIONS_S}

@@ -7,7 +7,7 @@ import sqlite3
 import subprocess
 import zipfile
 from collections.abc import Callable, Iterator
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, suppress
 from pathlib import Path
 from typing import IO
 
@@ -146,6 +146,17 @@ def test_a_database_that_is_closed_in_between_counts_if_it_is_busy(
             database.execute(f"create table t{number} (x)")
         found = shop.look(pause_s)
     assert found == expected and len(shop.copy.notes.written) == len(expected)
+
+
+def test_mnesia_counts_although_its_journal_is_named_like_a_log_and_never_gets_old(shop: Shop) -> None:
+    (shop.root / "schema.DAT").write_bytes(bytes.fromhex("00001903 00abcdef 00000001"))
+    for number in range(database_watch.TRANSACTIONS):
+        with suppress(FileNotFoundError):
+            (shop.root / "LATEST.LOG").rename(shop.root / "PREVIOUS.LOG")
+        shop.open("LATEST.LOG", "r+b").write(b"\1\2\3\4" * (number + 1))
+        found = shop.look(database_watch.LOOK_S)
+    assert found == shop.presumed() == ["schema.DAT"]
+    assert list(map(embedded_databases.place_of, shop.copy.notes.written)) == [f"{shop.root}/"]
 
 
 @pytest.mark.parametrize("journal", ["wal", "delete", "off"])
