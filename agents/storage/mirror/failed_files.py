@@ -10,7 +10,9 @@ MAX_LACKING: Final = 100
 """A spare that lacks more files does not count as following, so its lag grows."""
 MAX_NAMED: Final = 3
 REWRITTEN: Final = "it is rewritten all the time"
-"""The one cause that ends when the service stops."""
+NO_MOMENT: Final = "the primary cannot take a moment of it"
+OF_RUNNING_SERVICE: Final = (REWRITTEN, NO_MOMENT)
+"""The causes that end when the service stops."""
 
 
 class Failure(NamedTuple):

@@ -95,7 +95,8 @@ class Fetcher:
             name for name, digest in sums.items() if digest == sparse_files.digest(pairs[name], entries[name].size)
         ]
         self._check_unused()
-        moved = self._placer.move({pairs[name]: entries[name] for name in equal}, answer["tick"])
+        staying = set(answer.get("staying", ()))
+        moved = self._placer.move({pairs[name]: entries[name] for name in equal}, answer["tick"], staying)
         self._failures.forget(moved)
         return moved
 

@@ -79,11 +79,16 @@ class Placer:
             self._copy.received(rows)
         return {each.name: causes.get(each.name, "") for each in entries if each.name not in rows}
 
-    def move(self, entries: Mapping[str, Entry], tick: int) -> set[str]:
-        """Rename files to the entries that have their content. Return the new names of those for which that works."""
+    def move(self, entries: Mapping[str, Entry], tick: int, staying: Collection[str] = ()) -> set[str]:
+        """Rename files to the entries that have their content. Return the new names of those for which that works.
+
+        `staying`: the former names to which the databases may still refer. They stay until the source deletes them.
+        """
         with self._copy.lock:
             self._copy.check_ground()
             rows = {old: row for old, entry in entries.items() if (row := self._movable(old, entry))}
+            linked = self._link({old: entries[old] for old in rows if old in staying}, tick)
+            rows = {old: row for old, row in rows.items() if old not in staying}
             self._copy.received(dict.fromkeys(rows))
             placed: dict[str, Row] = {}
             for old, row in rows.items():
@@ -103,7 +108,44 @@ class Placer:
             # The source names them as gone only at the end of the round, and may fail before it.
             moved = {old: placed[new] for old in rows if (new := entries[old].name) in placed}
             self._copy.note_deleted({old: self._copy.notes.moment(row) for old, row in moved.items()})
-        return placed.keys() - rows.keys()
+        return linked | (placed.keys() - rows.keys())
+
+    def _link(self, entries: Mapping[str, Entry], tick: int) -> set[str]:
+        """Give files a further name. Return the names for which that works; the others are transferred."""
+        rows: dict[str, Row] = {}
+        for old, entry in entries.items():
+            with suppress(OSError), tree.reach(old) as former, self._changing(entry.name) as path:
+                before = tree.entry_at(former, old)
+                os.link(former, path, follow_symlinks=False)
+                found = tree.entry_at(path, entry.name)
+                if before and found and _is_same_file(found, before):
+                    self._copy.twins.setdefault(found.inode, set()).update((old, entry.name))
+                    rows |= self._restamped(before) | {entry.name: self._row(found, tick, entry.version)}
+        flush(set(map(parent_of, rows)))
+        self._copy.received(rows)
+        return rows.keys() - entries.keys()
+
+    def _restamped(self, before: Entry) -> dict[str, Row]:
+        """Return new rows for the twins of a file. A name that comes or goes changes the stamp of each other one."""
+        rows = {}
+        for name in self._copy.twins.get(before.inode, ()):
+            row, found = self._copy.ledger.row(name), tree.look(name)
+            if row and found and row.stamp == before.stamp and _is_same_file(found, before):
+                rows[name] = row._replace(stamp=found.stamp)
+        return rows
+
+    def _drop_twin(self, path: str, found: Entry) -> bool:
+        """Remove the former name of a renamed file, and return True. The bin needs no file that is still there."""
+        twins = self._copy.twins
+        if found.name not in twins.get(found.inode, ()):
+            return False
+        twins[found.inode].remove(found.name)
+        if has_twin := bool(self._restamped(found)):
+            os.unlink(path)
+            self._copy.received(self._restamped(found))
+        if len(twins[found.inode]) < 2:
+            del twins[found.inode]
+        return has_twin
 
     def remove(self, entries: Sequence[Entry]) -> dict[str, str]:
         """Remove files of one root, and their folders, which come first. Return those that stay, with the cause."""
@@ -163,6 +205,8 @@ class Placer:
         with self._changing(name) as path:
             if (found := tree.entry_at(path, name)) is None:
                 os.unlink(path)
+                return False
+            if self._drop_twin(path, found):
                 return False
             known = found.kind == tree.FOLDER or self._is_known(path, found, row)
             self._keep(path, found, row, DELETED if known else ASIDE)
@@ -270,6 +314,10 @@ def cut_to(entry: Entry, staged: str, checksum: str) -> bool:
         os.truncate(path, entry.size)
         os.utime(path, ns=(entry.mtime_ns, entry.mtime_ns))
     return True
+
+
+def _is_same_file(one: Entry, other: Entry) -> bool:
+    return local_edits.identity(one.stamp) == local_edits.identity(other.stamp)
 
 
 def _has_all_of(fresh: Entry, old: Entry, staged: str) -> bool:

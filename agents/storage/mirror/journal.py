@@ -53,6 +53,11 @@ class Change(NamedTuple):
         return bool(self.events & inotify.CREATE)
 
     @property
+    def is_new(self) -> bool:
+        """Whether the file was made under a name that was free."""
+        return self.creates and not self.events & _LEAVES
+
+    @property
     def moves_folder(self) -> bool:
         """Whether the content may have changed without events of its own."""
         return bool(self.events & inotify.IS_FOLDER and self.events & (inotify.MOVED_TO | _LEAVES))

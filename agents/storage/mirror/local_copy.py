@@ -84,6 +84,8 @@ class LocalCopy:
         self.edits: dict[str, Edit] = {}
         self.displaced: dict[str, tuple[str, Row]] = {}
         """Name and row of the edited files, by their `local_edits.identity`. They may have other names now."""
+        self.twins: dict[int, set[str]] = {}
+        """The names of each renamed file whose former name waits for a moment, by its inode."""
         self.rotations = LogRotations(self.ledger)
         self.overruled: Overruled | None = None
         self.deleted: dict[str, Moment] = {}
@@ -283,7 +285,7 @@ class LocalCopy:
 
     def _begin_term(self, version: Sequence[int], history: Mapping[str, int]) -> None:
         self.note(**rules.new_term(self.notes, self.scope.digest, version, history))
-        self.deleted, self._front = {}, ()
+        self.deleted, self.twins, self._front = {}, {}, ()
         self.term = secrets.token_hex(6)
 
     def _present_ground(self) -> mounts.Ground:

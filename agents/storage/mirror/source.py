@@ -14,7 +14,8 @@ If the spare calls itself idle and nothing has changed, the source answers its w
 round still holds. The period stays, because it measures the lag.
 
 A file that is being written waits for a later round. A name is deleted or replaced only after its content has arrived
-under its new name. A deletion also waits for the next moment, because the last one may refer to the file.
+under its new name. A deletion also waits for the next moment, because the last one may refer to the file. For the same
+reason, a renamed file keeps both names until then. A new file that stays open comes before a moment, if it is at rest.
 """
 
 import math
@@ -43,6 +44,8 @@ OPEN_S: Final = 30.0
 """A file that stays open, such as a log, is sent as it is after this time. After twice as long, it is stuck."""
 WISHED_OPEN_S: Final = 3.0
 """The same for a file without which the spare is not complete."""
+RESTING_BYTES_PER_S: Final = 20e6
+"""A new, open file is at rest after a second without a write for so many bytes. That bounds the cost of an upload."""
 QUIET_S, REMOVAL_S = 0.4, 5.0
 """Deletions wait for a pause, up to a limit. So the spare sees the whole of an `rm -r`."""
 
@@ -161,7 +164,10 @@ class _Session:
         self._deferred: dict[str, Change] = {}
         self._refused: dict[str, frozenset[str]] = {}
         """The files that the spare could not place, with their origins."""
-        self._moved_open: set[str] = set()
+        self._sent_open: set[str] = set()
+        """The open files that do not wait in this round."""
+        self._new_open: set[str] = set()
+        """The files that have not been closed since they were made."""
         self._owed = dict(standing.owed)
         self._told_stores: Mapping[str, Sequence[str]] = {}
         self._repeatable: int | None = None
@@ -269,7 +275,8 @@ class _Session:
             carrier.take(self._missing, final=self._source.final)
         changes, tick = self._journal.take(self._feed)
         self._changes = carrier.claim(changes, self._missing) if carrier else changes
-        self._deferred, self._moved_open, self._has_carried = {}, set(), False
+        self._deferred, self._sent_open, self._has_carried = {}, set(), False
+        self._new_open = set(filter(tree.has_writer, self._new_open))
         return tick
 
     def _is_stuck(self, change: Change, now: float) -> bool:
@@ -280,7 +287,7 @@ class _Session:
         carrier = self._carrier
         if carrier is None or self._source.final or not (carrier.problem or carrier.refusal):
             return {}
-        cause = failed_files.REWRITTEN if carrier.problem else carrier.refusal
+        cause = failed_files.NO_MOMENT if carrier.problem else carrier.refusal
         is_stuck = carrier.has_failed or any(self._is_stuck(each, now) for each in carrier.owed.values())
         return dict.fromkeys((each.rstrip("/") for each in carrier.places), cause) if is_stuck else {}
 
@@ -373,7 +380,8 @@ class _Session:
         while True:
             match self._link.receive():
                 case {"renamed": pairs}:
-                    self._tell(sums=self._sums(pairs, offered))
+                    staying = [old for old in pairs.values() if self._awaits_moment(old) and self._is_missing(old)]
+                    self._tell(sums=self._sums(pairs, offered), staying=staying)
                 case {"sparse": name}:
                     sparse_files.send(self._link, offered[name])
                 case {"moment": _} if self._carrier:
@@ -383,11 +391,14 @@ class _Session:
                 case last:
                     return list(last["failed"])
 
+    def _is_missing(self, name: str) -> bool:
+        return self._scope.has(name) and tree.look(name) is None
+
     def _sums(self, pairs: Mapping[str, str], offered: Mapping[str, Entry]) -> dict[str, str]:
         """Return the digests of the files that the spare may take from their old names."""
         origins, sums = self._origins(), {}
         for name, old in pairs.items():
-            if self._scope.has(old) and (tree.look(old) is None or old in renames.former_names(origins, [name])):
+            if self._is_missing(old) or old in renames.former_names(origins, [name]):
                 sums[name] = sparse_files.digest(name, offered[name].size)
         self._journal.drain()
         return {
@@ -446,17 +457,28 @@ class _Session:
     def _is_overdue(self, name: str) -> bool:
         change = self._changes[name]
         limit_s = WISHED_OPEN_S if change.tick == WISHED and self._catching_up else self._open_s
-        return self._source.final or name in self._moved_open or self._copy.clock.steady_s() - change.since > limit_s
+        return self._source.final or name in self._sent_open or self._copy.clock.steady_s() - change.since > limit_s
 
     def _waits(self, entry: Entry) -> bool:
         name, change = entry.name, self._changes[entry.name]
         recent = entry.kind == tree.FILE and self._copy.clock.epoch_s() - entry.ctime_ns / 1e9 < OPEN_S
         if recent and not change.closed and not self._is_overdue(name) and tree.has_writer(name):
-            if change.origins:  # The application looks for it at the new place from now on.
-                self._moved_open.add(name)
+            # The application looks for a renamed file at the new place from now on.
+            if change.origins or self._may_have_row(entry):
+                self._sent_open.add(name)
             else:
                 self._deferred[name] = change
         return name in self._deferred
+
+    def _may_have_row(self, entry: Entry) -> bool:
+        """Return whether a moment may refer to an open file. Only a new one counts: it replaces no whole version."""
+        carrier, written_s = self._carrier, entry.ctime_ns / 1e9
+        if not (carrier and carrier.places) or embedded_databases.is_expendable(entry.name):
+            return False
+        if self._changes[entry.name].is_new:
+            self._new_open.add(entry.name)
+        is_at_rest = self._copy.clock.epoch_s() - written_s > entry.size / RESTING_BYTES_PER_S
+        return entry.name in self._new_open and written_s < carrier.taken_s and is_at_rest
 
     def _transfer(self, entries: list[Entry]) -> None:
         # A busy log changes during each transfer. If its former content is still there, that part is whole.

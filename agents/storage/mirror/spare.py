@@ -14,7 +14,7 @@ from agents.common.formats.replication_lag import FirstCopy, ReplicationLag, num
 from agents.keeper.clock import Clock
 from agents.storage.mirror import embedded_databases, external_links, file_writer, local_edits, rules, trash, tree
 from agents.storage.mirror.databases.moment_spare import Receiver
-from agents.storage.mirror.failed_files import MAX_LACKING, REST, REWRITTEN, Failures
+from agents.storage.mirror.failed_files import MAX_LACKING, OF_RUNNING_SERVICE, REST, Failures
 from agents.storage.mirror.fetching import NO_ROOM, Fetcher
 from agents.storage.mirror.file_writer import Placer
 from agents.storage.mirror.local_copy import LocalCopy, row_for
@@ -100,7 +100,7 @@ class Spare:
 
     @property
     def lacks_only_busy_stores(self) -> bool:
-        return all(cause == REWRITTEN and self._is_store(name) for name, cause in self.lacking.items())
+        return all(cause in OF_RUNNING_SERVICE and self._is_store(name) for name, cause in self.lacking.items())
 
     def _is_store(self, name: str) -> bool:
         notes = self.copy.notes

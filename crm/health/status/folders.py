@@ -24,7 +24,10 @@ from crm.policy.replicas.keepers import record_of
 
 _CORRECT: Final = Step("Correct that. The files are tried again by themselves.")
 """It does not advise --exclude, because any such file may be a part of a store."""
-_CALM: Final = Step("To see which databases the mirror can carry", "crm help reference/folders")
+_CALM: Final = Step(
+    "Correct the primary's cause. A moment needs room for a copy, and a large, busy SQLite file needs a WAL",
+    "crm help reference/folders",
+)
 _OF_BUSY_STORES: Final = (mirror_attributes.MOVABLE, mirror_attributes.NO_MOMENT)
 MAX_NAMED: Final = 3
 

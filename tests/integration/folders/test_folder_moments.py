@@ -107,6 +107,44 @@ def test_a_moment_waits_for_the_files_that_it_may_refer_to_and_a_deletion_for_th
     assert rows(b.shop / "rows.db", "select * from files") == [("uploads/new",)] and (b.shop / "uploads/new").exists()
 
 
+def test_a_renamed_file_keeps_its_former_name_until_the_next_moment(nodes):  # noqa: F811
+    a, b = nodes.a, nodes.b
+    for folder in ("inbox", "uploads"):
+        (a.shop / folder).mkdir()
+    for number in range(20):
+        (a.shop / f"inbox/{number}").write_text(f"letter {number}")
+    rows(a.shop / "rows.db", "create table folders (name)", "insert into folders values ('inbox')")
+    a.do("stores", "/mnt/shop/rows.db")
+    until(lambda: not a.do("is_torn", "b"))
+    caught_up(a, b)
+    inode = (b.shop / "inbox/0").stat().st_ino
+    with (b.shop / "rows.db").open("r+b"):  # That holds the moments up.
+        rows(a.shop / "rows.db", "insert into folders values ('uploads')")
+        until(lambda: a.do("store_lag_s", "b"))
+        for former, name in (("inbox", "sorted"), ("sorted", "archive")):
+            (a.shop / former).rename(a.shop / name)
+            until(lambda name=name: len(list(b.shop.glob(f"{name}/*"))) == 20)
+        rows(a.shop / "rows.db", "update folders set name = 'archive' where name = 'inbox'")
+        assert len(list(b.shop.glob("inbox/*"))) == 20
+    caught_up(a, b)
+    assert not differences(a, b) and (b.shop / "archive/0").stat().st_ino == inode
+    assert not (b.shelved_names("deleted") or b.shelved_names("aside") or b.do("mass_deletions"))
+
+
+def test_a_new_file_that_stays_open_arrives_before_its_row_and_an_old_one_stays_whole(nodes):  # noqa: F811
+    a, b = nodes.a, nodes.b
+    rows(a.shop / "rows.db", "create table files (size)")
+    a.do("stores", "/mnt/shop/rows.db")
+    until(lambda: not a.do("is_torn", "b"))
+    with (a.shop / "new").open("wb", buffering=0) as new, (a.shop / "one").open("wb"):
+        for size in (4, 8):
+            new.write(b"part")
+            rows(a.shop / "rows.db", f"insert into files values ({size})")
+            until(lambda: (b.shop / "rows.db").read_bytes() == (a.shop / "rows.db").read_bytes())
+            assert (b.shop / "new").stat().st_size == size
+        assert (b.shop / "one").read_text() == "one"
+
+
 def test_an_edited_database_of_a_spare_is_set_aside_and_repaired(nodes):  # noqa: F811
     a, b = nodes.a, nodes.b
     rows(a.shop / "rows.db", "create table t (n)", "insert into t values (1)")

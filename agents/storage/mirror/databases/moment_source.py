@@ -38,6 +38,8 @@ class Carrier:
         self.problem = self.refusal = ""
         self.has_failed = False
         """The spare could not write the last moment. Waiting alone does not end that."""
+        self.taken_s = -math.inf
+        """When the last moment was taken, by the clock of the files."""
         self._copy, self._feed = copy, feed
         self._camera: Camera | None = None
         self._due = -math.inf
@@ -151,7 +153,7 @@ class Carrier:
         self._parts = {each.name: with_earlier(each) for each in parts}
         # The loss of a whole database travels like that of other files, with the guards against an empty folder.
         self._offered = frozenset(places.holding(self.places, name) for name in self._parts)
-        self._tick, self.problem = self._copy.journal.drain(), ""
+        self._tick, self.problem, self.taken_s = self._copy.journal.drain(), "", self._copy.clock.epoch_s()
 
     def _new_camera(self) -> Camera:
         shelf = trash.Trash(self._copy.scope, self._copy.home).of(places.folder_of(min(self.places)))

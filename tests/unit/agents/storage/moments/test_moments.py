@@ -1,7 +1,9 @@
 """A moment has files as they were at one instant, whatever their writer does meanwhile."""
 
 import random
+import shutil
 import signal
+import sqlite3
 import subprocess
 import sys
 from contextlib import closing, contextmanager
@@ -26,6 +28,16 @@ for number in itertools.count():
         memoryview(each).cast("Q")[-1] = number
     for each in () if maps else (first, second):
         os.pwrite(each, number.to_bytes(8, sys.byteorder), os.fstat(each).st_size - 8)
+"""
+CHECKPOINTING = """
+import sqlite3, sys, time
+database = sqlite3.connect(sys.argv[1], isolation_level=None, timeout=0)
+database.execute("pragma wal_autocheckpoint=1")
+database.execute("insert into rows values (null)")
+print(flush=True)
+while True:
+    database.execute("insert into rows values (null)")
+    time.sleep(0.01)
 """
 PAUSING = """
 import os, signal, sys
@@ -166,6 +178,26 @@ def test_a_pause_that_hangs_is_ended_by_the_kernel(folder):
 def test_a_busy_file_that_is_too_large_for_a_pause_gives_no_moment(folder, camera):
     with counting(folder, "written", 1 << 30), pytest.raises(NoMoment, match="is written all the time"):
         camera.take([f"{folder}/"])
+
+
+@pytest.mark.extended
+@pytest.mark.needs("root")
+def test_a_reader_gives_a_moment_of_such_a_file_if_it_is_sqlite_with_a_wal(folder, camera):
+    with closing(sqlite3.connect(path := folder / "rows.db", isolation_level=None)) as database:
+        database.executescript("create table filler (data); create table rows (number integer primary key)")
+        database.executemany("insert into filler values (randomblob(50e6))", [()] * 12)
+        database.execute("pragma journal_mode=wal")
+    shutil.chown(path, "nobody")
+    with subprocess.Popen([sys.executable, "-c", CHECKPOINTING, path], stdout=subprocess.PIPE) as application:
+        try:
+            application.stdout.readline()
+            take_soon(camera, [str(path)])
+            assert application.poll() is None, "a commit has met a lock"
+        finally:
+            application.kill()
+    with closing(sqlite3.connect(camera.top + str(path))) as copy:
+        assert copy.execute("pragma integrity_check").fetchall() == [("ok",)]
+        assert copy.execute("select count(*) = max(number) from rows").fetchall() == [(1,)]
 
 
 def test_a_camera_goes_on_after_the_end_of_its_process(folder, camera):
