@@ -202,7 +202,7 @@ class Journal:
         # If two folders are exchanged, the other one has arrived before this one is said to leave.
         if events & inotify.IS_FOLDER and events & (_ARRIVES | inotify.MOVED_FROM):
             for _, inner in tree.paths(self._scope, name, self._watch):
-                self.mark(inner, origin=origin and origin + inner.removeprefix(name))
+                self.mark(inner, events & inotify.CREATE, origin and origin + inner.removeprefix(name))
 
     def _watch(self, path: str, name: str) -> None:
         try:

@@ -1,6 +1,7 @@
 """A spare has each embedded database as the source once had it. The nodes are those of `test_folder_transfers`."""
 
 import shutil
+import signal
 import sqlite3
 import subprocess
 import sys
@@ -136,12 +137,15 @@ def test_a_new_file_that_stays_open_arrives_before_its_row_and_an_old_one_stays_
     rows(a.shop / "rows.db", "create table files (size)")
     a.do("stores", "/mnt/shop/rows.db")
     until(lambda: not a.do("is_torn", "b"))
-    with (a.shop / "new").open("wb", buffering=0) as new, (a.shop / "one").open("wb"):
+    a.process.send_signal(signal.SIGSTOP)  # The kernel reports nothing from a folder that is not watched yet.
+    (a.shop / "uploads").mkdir()
+    with (a.shop / "uploads/new").open("wb", buffering=0) as new, (a.shop / "one").open("wb"):
+        a.process.send_signal(signal.SIGCONT)
         for size in (4, 8):
             new.write(b"part")
             rows(a.shop / "rows.db", f"insert into files values ({size})")
             until(lambda: (b.shop / "rows.db").read_bytes() == (a.shop / "rows.db").read_bytes())
-            assert (b.shop / "new").stat().st_size == size
+            assert (b.shop / "uploads/new").stat().st_size == size
         assert (b.shop / "one").read_text() == "one"
 
 

@@ -153,8 +153,8 @@ class DatabaseWatch:
 
     def _reopened(self, changes: Iterable[str], now: float) -> Iterator[str]:
         """Yield the databases whose journal comes and goes, as with Mnesia, or SQLite in a PHP application."""
-        parts = {main: each for each in changes if (main := embedded_databases.main_file(each)) != each}
-        for name, part in parts.items():
+        parts = [(main, each) for each in changes if (main := embedded_databases.main_file(each)) != each]
+        for name, part in dict(sorted(parts, reverse=True)).items():  # LATEST.LOG counts, and not PREVIOUS.LOG.
             if embedded_databases.has_format(name) and (entry := tree.look(embedded_databases.witness_of(part))):
                 self._transactions.setdefault(name, {}).setdefault(f"{entry.mtime_ns} {entry.size}", now)
         for name in list(self._transactions):
