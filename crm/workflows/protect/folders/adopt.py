@@ -194,7 +194,7 @@ class Arrangement:
         if not self.stores:
             return []
         line = self._move_of(self.stores[0])
-        advice = f"A volume loses no flushed write:  {line}" if line else "These nodes cannot have a volume."
+        advice = f"A volume loses no flushed write:  {line}" if line else "These nodes cannot have a volume now."
         return [f"{_of_stores(self.stores)} {advice}"]
 
     def _cannot_start(self, state: ClusterState) -> bool:
@@ -296,7 +296,9 @@ def arrange(target: Target, state: ClusterState, subject: Subject, wish: FolderR
         raise refusal(subject.name, problems)
     made = choice.applied_to(made, wish.found_in_use)
     if made.stores and not made.lacks_volume:
-        return replace(made, lacks_volume=any(volumes.list_obstacles(target, state.cib, subject.nodes)))
+        has_all = len(online) == len(subject.nodes)  # A node that is off cannot be asked, and must not stop --source.
+        lacks_volume = not has_all or any(volumes.list_obstacles(target, state.cib, subject.nodes))
+        return replace(made, lacks_volume=lacks_volume)
     return made
 
 

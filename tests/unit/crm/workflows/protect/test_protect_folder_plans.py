@@ -15,6 +15,7 @@ from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.editing.configuration import Configuration
 from crm.console.forms import protecting
 from crm.health.finding import Identity
+from crm.policy import inject
 from crm.workflows.protect import release
 from crm.workflows.protect.folders.request import FolderRequest
 from crm.workflows.protect.folders.resources import mirrors, proposed, write
@@ -32,6 +33,8 @@ class WithFiles(Nodes):
 
     def call(self, method: str, /, **params: Any) -> Any:
         if method == "volume.inspect":
+            if params["node"] not in self.files:
+                raise ApiError(errors.UNAVAILABLE, "it is no member of the cluster now")
             return asdict(Host(params["node"], problems=self.against_drbd))
         if method != "folders.inspect":
             return super().call(method, **params)
@@ -80,6 +83,17 @@ def test_the_advice_for_a_store_names_no_volume_that_was_ruled_out(lacks_volume:
     nodes.more, nodes.against_drbd = {"stores": ["/srv/shop/a"]}, ["it has no DRBD"] * lacks_volume
     (risk,) = nodes.protect(folders=SHOP).risks
     assert risk.safe == ("" if lacks_volume else "crm protect shop.service --data /srv/shop")
+
+
+def test_a_source_can_be_chosen_for_a_database_while_the_other_node_is_off() -> None:
+    nodes = WithFiles(
+        "property stonith-enabled=true\nprimitive power stonith:fence_vigil_lab params pcmk_host_list='n1 n2'"
+    )
+    nodes.more, nodes.against_drbd = {"stores": ["/srv/shop/a"]}, []
+    nodes.protect(folders=SHOP)
+    inject.node_down(nodes.edit.root, "n1")
+    del nodes.files["n1"]
+    assert nodes.protect(folders=replace(FolderRequest(), source="n2")).line.endswith("--source n2")
 
 
 def test_different_files_need_a_choice() -> None:
