@@ -17,7 +17,10 @@ MAX_BLOCKS: Final = 1 << 15
 MAX_HELD_BYTES: Final = 32 << 20
 """So much may wait in memory during a pause."""
 RESERVE, MAX_RESERVE_BYTES = 0.1, 1 << 30
-"""The copy leaves this part of the file system to the application."""
+"""The copy leaves this part of the file system to the application, but no more than the size of the copied file.
+
+A small database must get its moments on a disk that is filling up, because a failover is then most likely.
+"""
 
 
 class TooSlow(Exception):
@@ -71,7 +74,7 @@ class Image:
         with suppress(FileNotFoundError):
             needed -= os.stat(self._top + name).st_size
         usage = shutil.disk_usage(self._top)
-        if needed > 0 and usage.free - needed < min(usage.total * RESERVE, MAX_RESERVE_BYTES):
+        if needed > 0 and usage.free - needed < min(usage.total * RESERVE, MAX_RESERVE_BYTES, found.st_size):
             raise OSError(errno.ENOSPC, f"there is no room for a copy of {name}")
 
     @contextmanager

@@ -6,8 +6,9 @@ import signal
 import sqlite3
 import subprocess
 import sys
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, nullcontext
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
@@ -15,6 +16,7 @@ from agents.common.process.waiting import poll
 from agents.storage.moments import places
 from agents.storage.moments.camera import Camera
 from agents.storage.moments.chunks import BLOCK, CHUNK
+from agents.storage.moments.image import Image
 from agents.storage.moments.taking import NoMoment
 
 COUNTER = """
@@ -198,6 +200,15 @@ def test_a_reader_gives_a_moment_of_such_a_file_if_it_is_sqlite_with_a_wal(folde
     with closing(sqlite3.connect(camera.top + str(path))) as copy:
         assert copy.execute("pragma integrity_check").fetchall() == [("ok",)]
         assert copy.execute("select count(*) = max(number) from rows").fetchall() == [(1,)]
+
+
+@pytest.mark.parametrize(("free", "fits"), [(2 * CHUNK, True), (2 * CHUNK - 1, False)])
+def test_a_small_database_is_copied_on_a_nearly_full_disk(folder, tmp_path, monkeypatch, free, fits):
+    (path := folder / "rows").write_bytes(b"x" * CHUNK)
+    monkeypatch.setattr(shutil, "disk_usage", lambda _: SimpleNamespace(total=1 << 40, free=free))
+    with path.open("rb") as file, nullcontext() if fits else pytest.raises(OSError, match="no room"):
+        Image(str(tmp_path)).update("/copy", file.fileno(), path.stat())
+    assert (tmp_path / "copy").exists() == fits
 
 
 def test_a_camera_goes_on_after_the_end_of_its_process(folder, camera):
