@@ -7,7 +7,7 @@ With --moves, measure instead what the number of files adds to a planned move, b
 A move is the last check, the last transfer, and the beginning of the new term. Before each one, a file is changed
 through a hard link outside the folder, which the kernel does not report.
 
-With --memory, measure the largest memory of both ends during a first copy.
+With --memory, measure the largest memory of both ends during a first copy, and of a spare on which all were edited.
 """
 
 import argparse
@@ -117,8 +117,15 @@ def compare_moves(sizes: list[int], moves: int) -> None:
 def measure_memory(sizes: list[int]) -> None:
     for files in sizes:
         with ExitStack() as stack:
-            source, spare = (node.do("peak_mib") for node in Pair(stack, files, lsyncd=False).nodes)
-        print(f"{files} files: source {source:.0f} MiB, spare {spare:.0f} MiB")
+            nodes = Pair(stack, files, lsyncd=False).nodes
+            source, spare = (node.do("peak_mib") for node in nodes)
+            print(f"{files} files: source {source:.0f} MiB, spare {spare:.0f} MiB", flush=True)
+            nodes[1].crash()
+            for file in nodes[1].shop.glob("*/*"):
+                file.write_text("edited")
+            nodes[1].boot()
+            nodes[1].do("health")
+            print(f"{files} files, all edited: spare {nodes[1].do('peak_mib'):.0f} MiB")
 
 
 def main() -> None:

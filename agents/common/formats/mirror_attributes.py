@@ -121,7 +121,7 @@ MEANINGS: Final = {
     Condition.BEHIND: "has not yet caught up with the primary",
     Condition.CHECKING: "still checks its files",
     Condition.INCOMPLETE: "has not had a complete copy yet",
-    Condition.OLD: "has lost files, or has got older ones",
+    Condition.OLD: "has lost files, or has got older or very many other ones",
     Condition.UNMOUNTED: "lacks the file system of a folder",
     Condition.FULL: "has no room for the primary's files",
     Condition.UNWRITABLE: "cannot write to the file system of a folder",

@@ -22,7 +22,7 @@ from agents.storage.mirror.databases import redo_log
 from agents.storage.mirror.journal import Change, Journal
 from agents.storage.mirror.ledger import Ledger
 from agents.storage.mirror.log_rotations import LogRotations
-from agents.storage.mirror.rules import Edit, Evidence, Health, Moment, Row
+from agents.storage.mirror.rules import Edit, Evidence, Health, Kind, Moment, Row
 from agents.storage.mirror.scope import Scope, is_within
 from agents.storage.mirror.trash import Deletions, MassDeletion
 from agents.storage.mirror.tree import Entry
@@ -40,8 +40,10 @@ MAX_DELETED: Final = 20_000
 """A spare remembers so many deletions beyond its position. Another spare may bring the files of older ones back."""
 BATCH: Final = 2000
 """So many names are compared at once."""
-MAX_NEW_EDITS: Final = 5000
-"""A copy that was never complete remembers so many of its files. It cannot serve unasked, whatever the others are."""
+MAX_EDITS: Final = 20_000
+"""A spare remembers so many edits. With more, it does not serve unasked. A former source remembers all."""
+MAX_MINOR_EDITS: Final = 5000
+"""The same for edits that cannot change a verdict: of mere rights and times, or of a copy that was never complete."""
 COARSE_S: Final = 0.02
 """The time of a new file can be so much behind the clock, because the kernel takes it from a coarser one."""
 
@@ -108,7 +110,9 @@ class LocalCopy:
         self._ground: mounts.Ground | None = None
         self._compared, self._ledger_term = 0.0, ""
         self._has_forgotten = False
-        """`edits` lacks some of the files of a copy that was never complete."""
+        """`edits` lacks some files."""
+        self.is_unjudged = False
+        """Those files could change the verdict."""
         self._unfinished: list[str] | None = None
         """The shelves with a moment that may be half written. None: they were not searched yet."""
         self._closed = threading.Event()
@@ -197,7 +201,8 @@ class LocalCopy:
             self._find_ground()
             self._finish_moments()
             changes, tick = self.journal.take(self._feed)
-            has_to_recall = self._has_forgotten and bool(self.notes.scope)
+            has_room = bool(self.term) or len(self.edits) < MAX_MINOR_EDITS / 2
+            has_to_recall = self._has_forgotten and bool(self.notes.scope) and has_room
             fully, self._feed.gap = fully or self._feed.gap or has_to_recall, False
             try:
                 self._deal_with(changes, fully=fully)
@@ -210,13 +215,16 @@ class LocalCopy:
                 self.note(position=[*self.notes.position[:3], tick], history=history)
                 self.evidence = Evidence(Health.SOUND)
             else:
-                self.evidence = local_edits.weigh(self.scope, self.ledger, self.notes, self.edits, self._units)
+                found = local_edits.weigh(self.scope, self.ledger, self.notes, self.edits, self._units)
+                self.evidence = found._replace(health=Health.OLD) if self.is_unjudged else found
             return self.journal.tick
 
     def _deal_with(self, changes: Mapping[str, Change], *, fully: bool) -> None:
         named = {*changes, *(self.edits if self.term or fully else ())}
         named.update(*(self.ledger.names(name) for name, each in changes.items() if each.moves_folder))
         deal = self._enter if self.term else self._audit
+        if fully and not self.term:
+            self._has_forgotten = self.is_unjudged = False
         for names in batched(named, BATCH, strict=False) if named else [()]:
             deal(names)
         for names in batched(self._differences() if fully else (), BATCH, strict=False):
@@ -224,9 +232,8 @@ class LocalCopy:
             for name in filter(self.scope.has, names) if self.term and not self._has_forgotten else ():
                 self.journal.mark(name)
             deal(names)
-        self._has_forgotten &= not (fully and self.notes.scope)
         if self.term:
-            self.edits = {}
+            self.edits, self._has_forgotten, self.is_unjudged = {}, self._has_forgotten and not fully, False
 
     def received(self, rows: Mapping[str, Row | None]) -> None:
         """Note files that are now as on the source."""
@@ -365,13 +372,19 @@ class LocalCopy:
         differing = self._compare(names) if names else []
         if not self.edits:
             self.displaced = {}
-        self.displaced.update(
-            (local_edits.identity(row.stamp), (name, row)) for name, _, row in differing if row and row.mtime
-        )
         self.ledger.write((name, None) for name, _, _ in differing if not self.scope.has(name))
         for name in names:
             self.edits.pop(name, None)
-        within = [each for each in differing if self.scope.has(each[0])]
-        if not self.notes.scope and len(self.edits) + len(within) > MAX_NEW_EDITS:
-            self._has_forgotten, within = True, []
-        self.edits.update((name, local_edits.edit_of(name, entry, row, self.notes)) for name, entry, row in within)
+        for name, entry, row in differing:
+            if self.scope.has(name) and self._remember(name, local_edits.edit_of(name, entry, row, self.notes)):
+                self.displaced.update({local_edits.identity(row.stamp): (name, row)} if row and row.mtime else {})
+
+    def _remember(self, name: str, edit: Edit) -> bool:
+        """Return whether an edit fits into the memory. A full comparison finds the others when there is room."""
+        is_minor = edit.kind is Kind.TOUCHED or not self.notes.scope
+        if self.notes.was_source or len(self.edits) < (MAX_MINOR_EDITS if is_minor else MAX_EDITS):
+            self.edits[name] = edit
+            return True
+        self._has_forgotten = True
+        self.is_unjudged |= not is_minor
+        return False

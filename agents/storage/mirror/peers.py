@@ -61,7 +61,7 @@ class Giver:
         with copy.lock:
             copy.settle()
             notes, front, deletions = copy.notes, copy.front, dict(copy.deleted)
-            whole = all(each.kind is Kind.TOUCHED for each in copy.edits.values())
+            whole = not copy.is_unjudged and all(each.kind is Kind.TOUCHED for each in copy.edits.values())
             carried = _last_carried(copy)
         link.send(notes=notes._asdict(), front=front, deletions=deletions, whole=whole, carried=carried)
         absent: list[str] = []
@@ -120,6 +120,8 @@ class Giver:
 
 def _last_carried(copy: LocalCopy) -> Row | None:
     """Return the latest row of the databases; None unless they are as the source has sent them."""
+    if copy.is_unjudged:
+        return None
     files = moment_spare.files_of(copy.scope, copy.notes.databases)
     rows = {name: copy.ledger.row(name) for name in files if not places.is_rebuilt(name)}
     sound = [row for name, row in rows.items() if row and row.stamp == files[name].stamp]

@@ -7,7 +7,8 @@ import pytest
 
 from agents.common.formats import replication_lag
 from agents.common.formats.replication_lag import FirstCopy, ReplicationLag
-from agents.storage.mirror import journal, local_copy
+from agents.storage.mirror import journal, local_copy, tree
+from agents.storage.mirror.rules import Health
 from agents.storage.mirror.scope import Scope
 from agents.storage.mirror.transfer import first_copy
 from agents.storage.mirror.transfer.first_copy import Amount
@@ -40,7 +41,7 @@ def test_the_progress_travels_in_a_measurement_and_other_text_is_none():
 
 
 def test_more_files_than_the_memory_takes_all_reach_the_ledger(tmp_path, monkeypatch):
-    for module, limit in ((journal, "MAX_PENDING"), (local_copy, "MAX_NEW_EDITS"), (local_copy, "BATCH")):
+    for module, limit in ((journal, "MAX_PENDING"), (local_copy, "MAX_MINOR_EDITS"), (local_copy, "BATCH")):
         monkeypatch.setattr(module, limit, 5)
     (root := tmp_path.resolve() / "shop").mkdir()
     for number in range(30):
@@ -61,3 +62,38 @@ def test_more_files_than_the_memory_takes_all_reach_the_ledger(tmp_path, monkeyp
             assert feed.gap and len(feed.pending) == 5
         copy.settle()
         assert copy.ledger.measure() == (59, 89)
+
+
+@pytest.mark.parametrize(
+    ("edit", "remembered", "health"),
+    [(lambda path: path.chmod(0o600), 4, Health.EDITED), (lambda path: path.write_text("22"), 8, Health.OLD)],
+    ids=["rights", "content"],
+)
+def test_a_spare_with_more_edits_than_the_memory_takes_finds_them_all_in_turn(
+    tmp_path, monkeypatch, edit, remembered, health
+):
+    monkeypatch.setattr(local_copy, "MAX_MINOR_EDITS", 4)
+    monkeypatch.setattr(local_copy, "MAX_EDITS", 8)
+    (root := tmp_path.resolve() / "shop").mkdir()
+    files = [root / str(number) for number in range(30)]
+    with closing(local_copy.LocalCopy(Scope((str(root),)), tmp_path / "state", 900, print)) as copy, copy.lock:
+
+        def repair(names):
+            copy.received({name: local_copy.row_for(tree.look(name), "term", 1) for name in names})
+
+        for each in files:
+            each.write_text("1")
+        repair(map(str, (root, *files)))
+        copy.note(scope=copy.scope.digest)
+        copy.settle()
+        for each in files:
+            while copy.ledger.row(str(each)).stamp == tree.look(str(each)).stamp:  # The clock of files is coarse.
+                edit(each)
+        copy.settle()
+        assert (len(copy.edits), copy.health) == (remembered, health)
+        found = []
+        while copy.edits:
+            found += copy.edits
+            repair(list(copy.edits))
+            copy.settle()
+        assert sorted(found) == sorted(map(str, files)) and copy.health is Health.SOUND
