@@ -7,6 +7,7 @@ then, and sampled. The first write to one of them then shows what it is.
 import math
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Final
 
 from agents.common.linux.open_files import open_files
@@ -14,6 +15,7 @@ from agents.storage.mirror import embedded_databases, tree
 from agents.storage.mirror.embedded_databases import MAX_STORES, Sample
 from agents.storage.mirror.journal import Change, Feed
 from agents.storage.mirror.local_copy import LocalCopy
+from agents.storage.moments import places
 
 LOOK_S: Final = 2.0
 MAX_SEARCH_S: Final = 120.0
@@ -102,8 +104,16 @@ class DatabaseWatch:
             self._add({path for _, path in open_files() if copy.scope.has(path)}, now, changes)
         self._add((name for name, each in changes.items() if each.spoils and not each.closed), now, changes)
         found = [*self._remaining(changes, now), *self._judge(now), *self._reopened(changes, now)]
-        stores = sorted(list(dict.fromkeys(filter(copy.scope.has, found)))[:MAX_STORES])
+        stores = self._choose(filter(copy.scope.has, found))
         copy.note(stores=stores, written=self._written(stores, changes))
+
+    def _choose(self, found: Iterable[str]) -> list[str]:
+        """Return the stores that fit into the notes. Those without moments come first: they make a spare wait."""
+        is_carried = partial(places.holding, self._copy.notes.databases)
+        ranked = sorted(dict.fromkeys(found), key=lambda each: bool(is_carried(each)))
+        later = {each for each in ranked[MAX_STORES:] if not is_carried(each)}  # Their next write finds them again.
+        self._open = {key: each for key, each in self._open.items() if embedded_databases.main_file(key) not in later}
+        return sorted(ranked[:MAX_STORES])
 
     def _written(self, stores: Sequence[str], changes: Mapping[str, Change]) -> list[str]:
         """Return the stores that a crash can tear, and that the application does more than read."""

@@ -166,7 +166,8 @@ class Carrier:
         mains = {main for name in changed if (main := embedded_databases.main_file(name)) != name}
         new = (each for each in mains if not places.holding(self.places, each) and embedded_databases.is_known(each))
         self._of_stores = {each: self._of_stores.get(each) or self._place_of(each) for each in copy.notes.stores}
-        wanted = dict.fromkeys((*self._of_stores.values(), *copy.notes.databases, *map(self._place_of, new)))
+        # At the limit, no database loses its place. The others stay among the stores, and make the spare wait.
+        wanted = dict.fromkeys((*copy.notes.databases, *self._of_stores.values(), *map(self._place_of, new)))
         present = [each for each in wanted if each and self._is_present(each)]
         folders = set(filter(places.is_folder, present))
         found = frozenset(

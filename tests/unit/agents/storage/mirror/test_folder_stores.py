@@ -65,6 +65,24 @@ def test_one_write_shows_a_store_of_any_format_and_it_counts_until_it_is_moved(s
     assert shop.look() == []
 
 
+def test_beyond_the_limit_each_store_without_moments_gets_its_turn(shop: Shop, monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(database_watch, "MAX_STORES", 2)
+    files = [shop.open(f"tenant-{each}", "r+b", bytes(range(8))) for each in "abcde"]
+
+    def use() -> None:
+        for number in range(4):
+            for file in files:
+                os.pwrite(file.fileno(), bytes([number + 1]) + os.urandom(3), 0)
+            shop.look()
+
+    for _ in range(2):
+        use()
+        shop.copy.note(databases=sorted({*shop.copy.notes.databases, *shop.copy.notes.stores}))
+    use()
+    (left,) = {str(each) for each in shop.root.iterdir()}.difference(shop.copy.notes.databases)
+    assert left in shop.copy.notes.written
+
+
 def test_a_large_store_needs_no_header_and_an_unused_one_is_forgotten(shop: Shop) -> None:
     file = shop.open("pages", "r+b", b"x" * 4 * embedded_databases.BLOCK * embedded_databases.MAX_BLOCKS)
     for number in range(database_watch.BLIND_WRITES):
