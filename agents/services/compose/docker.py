@@ -22,7 +22,7 @@ from agents.common.process import programs
 from agents.runner.containers.container_names import COMPOSE, DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
-from agents.services.compose.project import Json, is_anonymous, is_one_off, read_label
+from agents.services.compose.project import STAND_IN, Json, is_anonymous, is_one_off, read_label
 
 RUN = Path("/run")
 ANSWER_S: Final = 60
@@ -201,7 +201,8 @@ def describe(containers: Iterable[Json]) -> list[Json]:
 
 def read_states(containers: Iterable[Json]) -> dict[str, str]:
     """Return how each container of a project is, in words that follow its name."""
-    found = (Container.of(DOCKER, each) for each in containers if not is_one_off(each))
+    real = (each for each in containers if read_label(each, "config-hash") != STAND_IN)
+    found = (Container.of(DOCKER, each) for each in real if not is_one_off(each))
     return {each.name: _describe_state(each) for each in sorted(found, key=lambda each: each.name)}
 
 

@@ -11,6 +11,7 @@ import shutil
 from pathlib import Path
 from typing import Final
 
+from agents.common.linux import presence
 from crm.shell.lab import disk, systemd_init
 
 NEEDED: Final = ("docker", "dockerd", "containerd", "containerd-shim-runc-v2", "runc", "iptables")
@@ -20,6 +21,7 @@ PLUGINS: Final = ("docker-compose", "docker-buildx")
 STORES: Final = (Path("/var/lib/docker"), Path("/var/lib/containerd"))
 SETTINGS: Final = {"exec-opts": ["native.cgroupdriver=cgroupfs"], "dns": ["127.0.0.1"]}
 """A node reaches no name server. Without one of its own, Docker would give its containers public ones."""
+_ENABLED: Final = Path("/etc/systemd/system/multi-user.target.wants")
 _UNIT: Final = """\
 [Unit]
 Description=Docker of a lab node
@@ -65,6 +67,9 @@ def install() -> None:
     start = _WITH_UNIFIED if Path("/sys/fs/cgroup/systemd").is_dir() else "dockerd"
     (systemd_init.UNITS / "docker.service").write_text(_UNIT.format(start=start), encoding="utf-8")
     (wanted / "docker.service").symlink_to(systemd_init.UNITS / "docker.service")
+    # A node boots without multi-user.target, which starts the keepers of protected projects on a server.
+    for keeper in presence.glob(_ENABLED, "vigil-images-*.service"):
+        (wanted / keeper.name).symlink_to(keeper.resolve())
 
 
 def _link(folder: Path, programs: tuple[str, ...]) -> None:
