@@ -60,6 +60,7 @@ def make_docker_hosts(*, has_containerd: bool = False, has_new_compose: bool = T
         patched.setenv("PATH", f"{compose}:{newer}/usr/bin:{newer}/usr/sbin:{os.environ['PATH']}")
         made = make(docker=True, timers=_TIMERS, kind=DockerHosts)
         assert isinstance(made, DockerHosts)
+        made.shared = made.lab.shared
         made.everywhere(_CONTAINERD if has_containerd else "systemctl start docker")
         made.configure(
             f"primitive power stonith:fence_vigil_lab params ip={made.lab.power_address} "
