@@ -152,8 +152,8 @@ def _show_provider(lab: Lab, provider: ProviderName) -> None:
     typer.echo(f"and the free ones of {layout.SUBNET}.0/{layout.PREFIX}")
     typer.echo(f"{run}{lab.nodes[0]} -- crm fencing setup {provider} --password-file {credential}{options}")
     if lab.systemd:
-        subject = "--compose /srv" if lab.docker else "nginx"
-        typer.echo(f"{run}{lab.nodes[0]} -- crm protect {subject} --ip {lab.service_address}")
+        protect = "crm protect --compose /srv" if lab.docker else "crm protect nginx"
+        typer.echo(f"{run}{lab.nodes[0]} -- {protect} --ip {lab.service_address}")
         typer.echo(f"{run}{layout.CLIENT} -- curl http://{lab.service_address}/")
     else:
         typer.echo("  (crm protect needs a lab with --systemd)")
