@@ -8,6 +8,7 @@ while it is active, and run while it is inactive. An engine also starts them at 
     units            completes the probe, the start and the stop of such a unit
     boot_guard       covers a power cut during that start
     duties           tells what a protected project of Compose asks of each service
+    excuses          notes the trouble of such a project
 
 `agents.runner.repair` watches them. Only root's containers in the local engine are known.
 """

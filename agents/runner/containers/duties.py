@@ -20,15 +20,22 @@ class Duty(NamedTuple):
     """The most restarts of `on-failure`; 0 for no limit."""
     is_needed: bool = False
     """It publishes a port, or a service with a port depends on it. Only such a one can fail the project."""
+    has_neighbours: bool = False
+    """The cluster's service has other projects, which a failure would stop."""
+
+    @property
+    def can_fail(self) -> bool:
+        return self.is_needed and not self.has_neighbours
 
 
 def locate(unit: str) -> Path:
     return FOLDER / f"{unit}.duties"
 
 
-def write(unit: str, duties: Mapping[str, Sequence[Any]]) -> None:
+def write(unit: str, duties: Mapping[str, Sequence[Any]], *, has_neighbours: bool) -> None:
+    whole = {service: Duty(*each)._replace(has_neighbours=has_neighbours) for service, each in duties.items()}
     FOLDER.mkdir(0o700, exist_ok=True)
-    durable.write(locate(unit), json.dumps(dict(duties)))
+    durable.write(locate(unit), json.dumps(whole))
 
 
 def read(unit: str) -> dict[str, Duty]:

@@ -31,10 +31,17 @@ _EXIT_CODES: Final = {
 }
 AT_ONCE: Final = 40
 """The descriptions of so many containers fit into the output of one program."""
+TRIAL_S: Final = 30
+_INIT: Final = "/sbin/docker-init"
+"""`--init` mounts this static program into a container, so it runs in any image."""
 
 
 class EngineError(Exception):
     """An engine has refused a command, or has not answered in time."""
+
+
+class EngineSilent(EngineError):
+    """It has not answered in time, and may only be busy."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,6 +71,9 @@ class Container:
     """Its service in a project of Compose."""
     pid: int = 0
     ended_s: float = 0
+    image: str = ""
+    network: str = ""
+    """Its first network, or a mode such as `host`."""
 
     @property
     def starts_at_boot(self) -> bool:
@@ -102,6 +112,8 @@ class Container:
             _service(found),
             state.get("Pid", 0),
             _seconds(state.get("FinishedAt", "")),
+            found.get("Image", ""),
+            host.get("NetworkMode", ""),
         )
 
 
@@ -179,6 +191,22 @@ class Engines:
         )
         return bool(await self._call(DOCKER, "events", *asked))
 
+    async def try_out(self, model: Container) -> str:
+        """Return why Docker refuses a trial container with the image and the ports of one that is down, or "".
+
+        The trial has nothing else of the model. So a refusal is the fault of this node, and not of the application.
+        """
+        ports = [f"--publish={f'[{ip}]' if ':' in ip else ip}:{port}:{port}" for ip, port in model.ports]
+        options = ["--rm", "--init", "--pull=never", "--user=0", f"--label={COMPOSE}.oneoff=True", *ports]
+        options += [f"--network={model.network if ports else 'none'}", f"--entrypoint={_INIT}"]
+        try:
+            await self._call(DOCKER, "run", *options, model.image, "--version")
+        except EngineSilent:
+            return ""
+        except EngineError as error:
+            return str(error)
+        return ""
+
     async def can_disarm(self, engine: str) -> bool:
         """Return whether an engine can change a restart policy. podman has learned that in version 5.1."""
         return engine == DOCKER or "--restart" in await self._call(engine, "update", "--help")
@@ -240,9 +268,10 @@ class Engines:
         except OSError as error:
             raise EngineError(f"{engine} cannot be run: {error.strerror}") from None
         if ended.timed_out:
-            raise EngineError(f"{engine} does not answer in time")
+            raise EngineSilent(f"{engine} does not answer in time")
         if ended.code != 0:
-            said = ended.stderr.decode(errors="replace").strip().rpartition("\n")[2]
+            # `docker run` ends each error with a line about its help.
+            said = ended.stderr.decode(errors="replace").partition("\n\nRun ")[0].strip().rpartition("\n")[2]
             raise EngineError(f"{engine} {words[0]} has failed: {said}")
         return ended.stdout.decode(errors="replace").strip()
 

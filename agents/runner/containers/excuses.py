@@ -1,22 +1,31 @@
-"""Notes that a Compose project has failed, and that it may no longer fail the projects beside it.
+"""What the start, the monitor and the keeper of a Compose project tell each other about its trouble on this node.
 
-The monitor notes a fault, and the next start decides about an excuse (`agents.services.compose.patience`).
+`agents.services.compose.independence` has the rules. The notes end with a boot, and when the data leave the node.
 """
 
 import json
 from contextlib import suppress
+from enum import StrEnum
 from pathlib import Path
 from typing import NamedTuple
 
-from agents.common.linux import durable
+from agents.common.linux import durable, presence
 from agents.runner.containers import duties
 
 
 class Excuse(NamedTuple):
+    """The unit counts as started, although its start has failed."""
+
     since_s: float
-    """The beginning of the start, in seconds since the epoch."""
-    failure: str = ""
-    """Why that start has failed; "" if the project has started, but keeps failing."""
+    """The beginning of that start, in seconds since the epoch."""
+    failure: str
+
+
+class Mark(StrEnum):
+    ARRIVED = "arrived"
+    """The unit has been active since the data have come."""
+    FAILING = "failing"
+    """The monitor finds a needed container in trouble."""
 
 
 def _locate(unit: str, kind: str = "excuse") -> Path:
@@ -38,15 +47,20 @@ def end(unit: str) -> None:
     _locate(unit).unlink(missing_ok=True)
 
 
-def note_fault(unit: str) -> None:
-    with suppress(OSError):  # The monitor has to report the fault in any case.
-        _locate(unit, "fault").touch()
+def set_mark(unit: str, mark: Mark, *, is_set: bool) -> None:
+    with suppress(OSError):  # Neither a start nor a monitor may fail for this.
+        if is_set:
+            duties.FOLDER.mkdir(0o700, exist_ok=True)
+            _locate(unit, mark).touch()
+        else:
+            _locate(unit, mark).unlink()
 
 
-def take_faults(unit: str) -> list[float]:
-    """Return the time of the fault since the last start, if there was one."""
-    with suppress(FileNotFoundError):
-        at_s = (file := _locate(unit, "fault")).stat().st_mtime
-        file.unlink()
-        return [at_s]
-    return []
+def has_mark(unit: str, mark: Mark) -> bool:
+    return presence.exists(_locate(unit, mark))
+
+
+def forget(unit: str) -> None:
+    end(unit)
+    for mark in Mark:
+        set_mark(unit, mark, is_set=False)

@@ -12,8 +12,8 @@ from typing import Final
 from agents.checks.problem import HostProblem, Unmet
 from agents.runner.containers import duties, excuses
 from agents.runner.containers.container_names import PODMAN, Named
-from agents.runner.containers.engine import Container, EngineError, Engines
-from agents.runner.containers.excuses import Excuse
+from agents.runner.containers.engine import TRIAL_S, Container, EngineError, Engines
+from agents.runner.containers.excuses import Excuse, Mark
 from agents.runner.core import Runner
 from agents.runner.repair import addresses, containers, projects
 from agents.runner.repair.firewall_rules import FirewallRules
@@ -136,24 +136,32 @@ class Upkeep:
             await known.release(unit)
         asked, excuse = duties.read(unit), excuses.read(unit)
         if asked or excuse:
-            verdict = await _judge_project(cared, engines, found, asked, excuse)
-            if verdict.fault:
-                excuses.note_fault(unit)
+            verdict = await _judge_project(cared, unit, engines, found, asked, excuse)
         else:
             verdict = await self._judge_unit(cared.watch, duty, engines, found)
         if verdict.to_start and not duty.holds():
             verdict = containers.Verdict(f"its container {verdict.to_start[0].name} has ended")
-        if verdict.fault:
-            return replace(result, rc=OcfCode.UNKNOWN_ERROR, exit_reason=verdict.fault)
-        for each in verdict.to_start:
-            if each.exit_code or each.ports:  # A worker that ends by design would fill the log.
-                duty.tell(f"its container {each.name} has ended with exit code {each.exit_code}, and starts again")
-            with suppress(EngineError):  # It then counts as another crash.
-                await engines.change([each], "start")
+        if fault := verdict.fault or await self._restart(cared, engines, verdict, may_try=bool(asked and not excuse)):
+            return replace(result, rc=OcfCode.UNKNOWN_ERROR, exit_reason=fault)
         if verdict.is_in_doubt:
             duty.look_in(containers.RESTART_S)
         await cared.rules.keep(duty, engines, found)
         return result
+
+    async def _restart(self, cared: _Cared, engines: Engines, verdict: containers.Verdict, *, may_try: bool) -> str:
+        """Start the ended containers. Return why this node cannot run one, if a trial shows that."""
+        for each in verdict.to_start:
+            if each.exit_code or each.ports:  # A worker that ends by design would fill the log.
+                cared.duty.tell(
+                    f"its container {each.name} has ended with exit code {each.exit_code}, and starts again"
+                )
+            try:
+                await engines.change([each], "start")
+            except EngineError:  # It then counts as another crash.
+                is_due = may_try and cared.project.note_refusal(each)
+                if is_due and (why := await self._runner.containers.engines(TRIAL_S).try_out(each)):
+                    return f"this node can start neither {each.name} nor a trial container: {why}"
+        return ""
 
     async def _judge_unit(
         self, watch: containers.Watch, duty: RepairContext, engines: Engines, found: list[Container]
@@ -189,7 +197,12 @@ class Upkeep:
 
 
 async def _judge_project(
-    cared: _Cared, engines: Engines, found: list[Container], asked: Mapping[str, duties.Duty], excuse: Excuse | None
+    cared: _Cared,
+    unit: str,
+    engines: Engines,
+    found: list[Container],
+    asked: Mapping[str, duties.Duty],
+    excuse: Excuse | None,
 ) -> containers.Verdict:
     if excuse:
         found, asked = projects.apply_excuse(found, asked, excuse)
@@ -197,6 +210,7 @@ async def _judge_project(
         if await engines.was_stopped(each):
             cared.project.note_stop(each)
     outcome = cared.project.judge(found, asked, time.monotonic())
+    excuses.set_mark(unit, Mark.FAILING, is_set=outcome.is_failing)
     remedy = "see its log. After the repair, type in the project's folder", "docker compose up -d"
     for name in sorted(cared.troubled - outcome.troubles.keys()):
         cared.duty.report(_TROUBLE + name, None, f"{name} is no longer missed")

@@ -12,7 +12,7 @@ these folders has the record of the images that have last run on the data. A sta
     record      the images, networks and volumes that belong to the data
     mirrored    which node's record counts, if the mirror takes the place of DRBD
     starting    the unit's start, with `networks` and `volumes`
-    patience    keeps one broken project from holding the others down
+    independence  keeps the trouble of one project away from the others
     late_volumes  lets new anonymous volumes follow
     leftovers   removes ended containers, but not their data
     images      copies images between the nodes

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from agents.common.formats.step_values import known
+from agents.common.ipc.client import Client
 from agents.common.linux import durable, presence
 from agents.keeper import membership
 from agents.keeper.links import hosts_in
@@ -63,6 +64,13 @@ class Settings:
         """Return those of all projects, or of one keeper."""
         found = (Settings.load(each.stem) for each in sorted(presence.glob(facts.HOME, "*.json")))
         return [each for each in found if keeper in ("", each.keeper_name)]
+
+    def has_neighbours(self) -> bool:
+        return len(self.load_all(self.keeper_name)) > 1
+
+    def connect(self) -> Client:
+        """Return a client of this node's daemon."""
+        return Client(str(Path(self.resolved).parent))
 
     def tell_run_dir(self) -> None:
         """Let this process find the agents' files, also if the daemon has another folder than the usual one."""

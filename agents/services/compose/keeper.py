@@ -26,7 +26,7 @@ from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, late_volumes, leftovers, outlook, patience, record
+from agents.services.compose import checks, docker, facts, images, independence, late_volumes, leftovers, outlook, record
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -47,7 +47,9 @@ class Keeper:
         self._reported: set[str] = set()
         self._staying: set[str] = set()
         self._kept: Sequence[str] = ()
-        self._lookout = outlook.Lookout(settings.name, settings.node, settings.describe)
+        self._lookout = outlook.Lookout(
+            settings.name, settings.node, settings.describe, has_neighbours=settings.has_neighbours()
+        )
         self._retry_s = self._probe_s = self._give_s = 0.0
 
     def do_round(self, now_s: float) -> None:
@@ -61,7 +63,8 @@ class Keeper:
                 self._wanted = found.wanted
                 self._staying.clear()
                 late_volumes.settle(name, containers := docker.describe(docker.list_containers(name)))
-                self._tell({}, docker.read_states(containers), patience.review(found, self._settings.node, containers))
+                failure = independence.review(found, self._settings.node, containers)
+                self._tell({}, docker.read_states(containers), failure)
                 self._lookout.look(found, now_s)
                 self._fetch_pruned(now_s)
                 self._give_unused_back(found, now_s)

@@ -69,7 +69,10 @@ class Lookout:
     `node`: the id of this node. `describe` returns the name for an id.
     """
 
-    def __init__(self, name: str, node: str, describe: Callable[[str], str] = str) -> None:
+    def __init__(
+        self, name: str, node: str, describe: Callable[[str], str] = str, *, has_neighbours: bool = False
+    ) -> None:
+        self._has_neighbours = has_neighbours
         self._name, self._node, self._describe, self._due_s = name, node, describe, 0.0
         self._basis: object = None
         self._seen: object = None
@@ -108,14 +111,14 @@ class Lookout:
     def _note(self, found: Record) -> None:
         has_new, self._seen = self._seen not in (None, found.seen), found.seen
         if noted := record.change(self._name, lambda old: self._look.added_to(old, has_new_containers=has_new)):
-            duties.write(facts.name_unit(self._name), noted.duties)
+            duties.write(facts.name_unit(self._name), noted.duties, has_neighbours=self._has_neighbours)
 
     def forget(self) -> None:
         """Note that the data are elsewhere, where they can change."""
         self._basis = self._seen = None
         for each in (_locate(self._name), duties.locate(facts.name_unit(self._name))):
             each.unlink(missing_ok=True)
-        excuses.end(facts.name_unit(self._name))
+        excuses.forget(facts.name_unit(self._name))
 
 
 def _read_change_ns(path: str) -> int:

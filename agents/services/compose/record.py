@@ -62,9 +62,8 @@ class Record:
     """The service, the number of the container and the path of each anonymous volume."""
     takes_all_volumes: bool = False
     """False if 0.6.0 has made the set-up. Its user has agreed that external and anonymous volumes stay on a node."""
-    has_failed: bool = False
-    faults: Sequence[float] = ()
-    """Whether its last start has failed, and when its monitor has lately (`patience`)."""
+    failed_on: Sequence[str] = ()
+    """The nodes on which the project has not worked since it last did (`independence`)."""
 
     @property
     def wanted(self) -> dict[str, str]:

@@ -244,7 +244,7 @@ def _write_record(name: str, node: str) -> None:
     (facts.HOME / name).mkdir(0o700, exist_ok=True)
     durable.flush(facts.HOME)
     if noted := record.change(name, edit, first):
-        duties.write(facts.name_unit(name), noted.duties)
+        duties.write(facts.name_unit(name), noted.duties, has_neighbours=Settings.load(name).has_neighbours())
 
 
 def fetch(order: Order) -> None:

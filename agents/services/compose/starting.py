@@ -26,19 +26,19 @@ from agents.common.foreign_text import command_line
 from agents.common.linux import durable, presence
 from agents.common.process.waiting import poll
 from agents.common.secrecy import covered
-from agents.runner.containers import duties
+from agents.runner.containers import duties, excuses
 from agents.runner.host import StepError
 from agents.services.compose import (
     agreement,
     docker,
     facts,
     images,
+    independence,
     leftovers,
     logs,
     mirrored,
     networks,
     outlook,
-    patience,
     places,
     project,
     record,
@@ -54,7 +54,7 @@ LIMIT_S: Final = facts.START_S - 20
 LOOK_S: Final = 1
 KEPT_LINES: Final = 60
 SIDE_S: Final = 120
-"""A start waits so long for the first health checks of the services that cannot fail it."""
+"""A start waits so long for the first health checks of the services that cannot fail it, unless others wait."""
 
 
 def locate_adoption(name: str) -> Path:
@@ -87,7 +87,8 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = LIMIT_S) -> N
         raise
     _clear_the_way(found, config, anonymous, has_moved=has_moved)
     record.change(name, lambda old: replace(old, node=settings.node, images={**found.images, **_updated(old, found)}))
-    duties.write(facts.name_unit(name), asked := project.read_duties(config, services))
+    asked, has_neighbours = project.read_duties(config, services), settings.has_neighbours()
+    duties.write(facts.name_unit(name), asked, has_neighbours=has_neighbours)
     needed = [each for each in services if asked[each].is_needed]
     with ExitStack() as names:
         for helper, image in found.helpers.items():
@@ -98,7 +99,7 @@ def start(settings: Settings, exchange: Exchange, limit_s: float = LIMIT_S) -> N
             compose.up(first, "--no-start")
             volumes.check_inherited(name, anonymous)
         compose.start_all(services, needed)
-    _await_health(name, services, needed, end_s)
+    _await_health(name, needed if has_neighbours else services, needed, end_s)
 
 
 def _await_health(name: str, services: Sequence[str], needed: Sequence[str], end_s: float) -> None:
@@ -301,11 +302,11 @@ def _list_unready(name: str, services: Collection[str]) -> dict[str, str]:
 def main(name: str) -> None:
     if presence.exists(adoption := locate_adoption(name)):
         adoption.unlink()
+        excuses.set_mark(facts.name_unit(name), excuses.Mark.ARRIVED, is_set=True)
         return
     try:
         (settings := Settings.load(name)).tell_run_dir()
-        exchange = Exchange(settings)
-        patience.run(settings, exchange, partial(start, settings, exchange), LIMIT_S)
+        independence.start(settings, partial(start, settings, Exchange(settings)), LIMIT_S)
     except FAILURES as error:
         # A spare removes ended containers, and their logs with them. The journal keeps these lines.
         sys.stderr.writelines(f"{each}\n" for each in logs.read(name, KEPT_LINES))

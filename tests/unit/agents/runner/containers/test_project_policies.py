@@ -10,7 +10,7 @@ from agents.runner.containers.duties import Duty
 from agents.runner.containers.engine import Container
 from agents.runner.containers.excuses import Excuse
 from agents.runner.repair.containers import REPLACE_S, RESTART_S, Watch
-from agents.runner.repair.projects import JOB_S, ProjectWatch, apply_excuse
+from agents.runner.repair.projects import JOB_S, STEADY_S, ProjectWatch, apply_excuse
 
 APP = Container("docker", "1", "shop-app-1", running=True, started_s=100, service="app")
 
@@ -53,6 +53,24 @@ def test_a_needed_container_fails_the_project_at_its_third_crash():
     assert count == 2 and "has ended 3 times" in outcome.fault
 
 
+@pytest.mark.parametrize(("runs_s", "starts"), [(5, range(8, 20)), (STEADY_S, range(30, 60))])
+def test_among_neighbours_it_only_starts_again_and_at_once_after_a_steady_run(runs_s, starts):
+    count, outcome = play(Duty("always", 0, True, has_neighbours=True), 1, runs_s)
+    assert count in starts and outcome.is_failing and not outcome.fault and "3 times" in outcome.troubles[APP.name]
+
+
+def test_among_neighbours_neither_bad_health_nor_a_removal_is_a_fault():
+    watch, asked = ProjectWatch(), {"app": Duty("always", 0, True, has_neighbours=True)}
+    states = [replace(APP, health="healthy")], [replace(APP, health="unhealthy")], [], []
+    outcomes = [watch.judge(each, asked, count * REPLACE_S) for count, each in enumerate(states)]
+    assert [(each.fault, each.is_failing) for each in outcomes] == [("", False), ("", True), ("", False), ("", True)]
+
+
+def test_only_the_second_refusal_of_a_start_calls_for_a_trial():
+    watch, later = ProjectWatch(), replace(APP, started_s=200)
+    assert [watch.note_refusal(each) for each in (APP, APP, later)] == [False, True, False]
+
+
 @pytest.mark.parametrize("ended", [{"ports": (("", 80),)}, {"ended_s": 101 + JOB_S}])
 def test_a_server_that_its_policy_leaves_down_is_a_finding(ended):
     outcome = ProjectWatch().judge([replace(APP, running=False, **ended)], {"app": Duty("on-failure", 0, True)}, 0)
@@ -89,7 +107,7 @@ def test_only_a_needed_container_that_turns_unhealthy_fails_the_project(is_neede
     assert bool(watch.judge([replace(APP, health="unhealthy")], asked, 1).fault) == is_needed
 
 
-@pytest.mark.parametrize(("failure", "started_s", "starts"), [("", 1, 1), ("no image", 1, 0), ("unhealthy", 100, 1)])
+@pytest.mark.parametrize(("failure", "started_s", "starts"), [("no image", 1, 0), ("unhealthy", 100, 1)])
 def test_a_project_with_an_excuse_does_not_fail_and_starts_no_refused_container(failure, started_s, starts):
     watch, ended = ProjectWatch(), replace(APP, running=False, started_s=started_s, exit_code=1)
     found, asked = apply_excuse([ended], {"app": Duty("always", 0, True)}, Excuse(50, failure))

@@ -19,7 +19,7 @@ from mock_docker import MockDocker, image_id
 
 from agents.checks.check import Result
 from agents.runner.containers import duties, excuses
-from agents.runner.containers.engine import Container
+from agents.runner.containers.engine import Container, Engines
 from agents.runner.host import StepError
 from agents.runner.repair.containers import REPLACE_S
 from agents.runner.repair.projects import ProjectWatch
@@ -28,13 +28,13 @@ from agents.services.compose import (
     docker,
     facts,
     images,
+    independence,
     keeper,
     late_volumes,
     leftovers,
     logs,
     mirrored,
     outlook,
-    patience,
     record,
     starting,
 )
@@ -609,15 +609,24 @@ def test_a_late_volume_that_is_no_longer_used_becomes_a_plain_one(engine, late, 
 UNIT = facts.name_unit("shop")
 
 
-class DeadPeer(Peer):
-    def ask_wanted(self):
-        raise OSError("no connection")
+@pytest.fixture
+def site(monkeypatch):
+    """The other node as the daemon describes it, and why this node refuses a trial container."""
+    made = SimpleNamespace(other={"id": "1", "state": "online"}, refusal="")
+
+    async def try_out(*_):
+        return made.refusal
+
+    client = SimpleNamespace(call=lambda _: {"nodes": [made.other, {"id": "2", "state": "online"}]}, close=lambda: None)
+    monkeypatch.setattr(Settings, "connect", lambda _: client)
+    monkeypatch.setattr(Engines, "try_out", try_out)
+    return made
 
 
 def start_among_others(peer):
     for name in ("shop", "wiki"):
         replace(HERE, name=name, keeper="shop").save()
-    patience.run(replace(HERE, keeper="shop"), peer, partial(starting.start, HERE, peer), 5)
+    independence.start(HERE, partial(starting.start, HERE, peer), 35)
 
 
 def told_failure(engine):
@@ -625,7 +634,8 @@ def told_failure(engine):
     return json.loads(checks.locate_report("shop").read_bytes())["failure"]
 
 
-def test_a_project_that_cannot_start_fails_its_service_only_once(engine):
+@pytest.mark.usefixtures("site")
+def test_a_project_that_cannot_start_after_a_move_fails_its_service_only_once(engine):
     arrive(1)
     engine.broken.add("web")
     with pytest.raises(StepError, match="web cannot start"):
@@ -633,40 +643,53 @@ def test_a_project_that_cannot_start_fails_its_service_only_once(engine):
     start_among_others(Peer(engine, 1))
     assert "web cannot start" in told_failure(engine)
     engine.create("web", "shop", created_s=time.time())
-    assert (told_failure(engine), excuses.read(UNIT), record.read("shop").has_failed) == ("", None, False)
+    assert (told_failure(engine), excuses.read(UNIT), record.read("shop").failed_on) == ("", None, [])
 
 
-def test_without_a_spare_the_others_go_on_at_once(engine):
+@pytest.mark.parametrize("other", [{"state": "offline"}, {"standby": True}, {"shutdown": True}])
+def test_without_a_willing_spare_the_others_go_on_at_once(engine, site, other):
     arrive(1)
-    start_among_others(DeadPeer(engine))
+    site.other |= other
+    start_among_others(Peer(engine))
     assert "which is missing" in told_failure(engine) and not engine.started
 
 
+@pytest.mark.usefixtures("site")
 def test_a_dead_engine_and_a_project_that_is_alone_have_no_excuse(engine):
     arrive(1)
     with pytest.raises(StepError, match="which is missing"):
-        patience.run(HERE, DeadPeer(engine), partial(starting.start, HERE, DeadPeer(engine)), 5)
+        independence.start(HERE, partial(starting.start, HERE, Peer(engine)), 5)
     (docker.RUN / "docker.pid").unlink()
     with pytest.raises(StepError, match="Docker does not run"):
-        start_among_others(DeadPeer(engine))
+        start_among_others(Peer(engine))
     assert excuses.read(UNIT) is None
 
 
-def test_a_project_that_keeps_failing_is_restarted_then_moved_and_then_left_to_itself(engine):
+def test_a_restart_fails_the_service_only_if_the_node_is_at_fault_and_the_other_one_was_not(engine, site):
     arrive(1)
-
-    def recover():
-        excuses.note_fault(UNIT)
+    start_among_others(Peer(engine, 1))
+    assert duties.read(UNIT)["web"].has_neighbours
+    engine.containers.clear()
+    engine.broken.add("web")
+    start_among_others(Peer(engine, 1))
+    site.refusal = "no runtime"
+    with pytest.raises(StepError, match="web cannot start"):
         start_among_others(Peer(engine, 1))
+    record.change("shop", lambda old: replace(old, failed_on=["1", "2"]))
+    start_among_others(Peer(engine, 1))
+    assert "web cannot start" in told_failure(engine)
 
+
+@pytest.mark.usefixtures("site")
+def test_a_project_that_was_failing_before_a_move_does_not_send_the_others_back(engine):
+    arrive(1, node="2")
+    excuses.set_mark(UNIT, excuses.Mark.FAILING, is_set=True)
+    told_failure(engine)
+    assert record.read("shop").failed_on == ["2"]
+    record.change("shop", lambda old: replace(old, node="1", failed_on=["1"]))
+    engine.broken.add("web")
     start_among_others(Peer(engine, 1))
-    recover()
-    with pytest.raises(StepError, match="has to move"):
-        recover()
-    start_among_others(Peer(engine, 1))
-    assert excuses.read(UNIT) is None
-    recover()
-    assert excuses.read(UNIT).failure == ""
+    assert "web cannot start" in told_failure(engine)
 
 
 def leave_container(engine, files):
