@@ -130,7 +130,7 @@ def joined(rig: Rig, nodes: Sequence[str] = NODES) -> None:
         rig.wait(node, "test -S /run/vigil/crm.sock -a -S /run/vigil/warm.sock")
     rig.each("crm_node -n || true", nodes=nodes)  # starts the warm processes, all at once
     for node in nodes:
-        rig.wait(node, f"""cibadmin -Q --xpath '//node_state[@uname="{node}"][@join="member"]' --no-children""")
+        rig.wait(node, """cibadmin -Q --xpath "//node_state[@uname='$(crm_node -n)'][@join='member']" --no-children""")
 
 
 def configure(rig: Rig, statements: str, node: str = "n1") -> None:

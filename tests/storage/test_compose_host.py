@@ -261,23 +261,30 @@ def reboot_both(rig: Rig, client: Client) -> None:
 
 def leave(rig: Rig, client: Client) -> None:
     settle(rig, home := client.await_spare())
-    assert f"The project wiki runs on {home}" in rig.run(home, "crm --force unprotect wiki")
+    assert f"The project wiki runs on {find_name(rig, home)}" in rig.run(home, "crm --force unprotect wiki")
     assert rig.run(home, "docker exec wiki-web-1 cat /pages/a; mount | grep -c wiki || :") == "page\n0\n"
     rig.run(home, "cd /srv/wiki && docker compose down")
 
 
 def rename_spare(rig: Rig, client: Client) -> None:
-    """DRBD's handlers would no longer find the node, so the cluster names the way around."""
-    home = client.find_server()
-    refused = rig.attempt(home, f"crm --force cluster rename {other(home)} alpha")
-    assert refused.returncode and "First:  crm unprotect docker" in refused.stderr, refused.stderr
+    """The rig gives a machine its first host name back at each boot, as cloud-init does."""
+    spare = other(home := client.await_spare())
+    assert "gets the host name alpha" in rig.run(home, f"crm --force cluster rename {spare} alpha")
+    rig.wait(spare, "! systemctl is-active vigild")
+    rig.run(spare, "crm cluster start")
+    joined(rig, [spare])
+    client.await_spare()
+    assert rig.run(spare, "uname -n; cat /etc/hostname") == "alpha\nalpha\n"
+
+
+def find_name(rig: Rig, node: str) -> str:
+    return rig.run(node, "crm_node -n").strip()
 
 
 def give_back(rig: Rig, client: Client) -> None:
     settle(rig, home := client.await_spare())
-    assert f"The project shop runs on {home}, with its restart policies." in rig.run(
-        home, "crm --force unprotect docker"
-    )
+    said = rig.run(home, "crm --force unprotect docker")
+    assert f"The project shop runs on {find_name(rig, home)}, with its restart policies." in said
     assert client.find_server() == home
     assert (
         rig.each("ls /etc/systemd/system /var/lib/vigil-compose | grep -E 'shop|notes|wiki'; mount | grep drbd || :")
@@ -286,8 +293,8 @@ def give_back(rig: Rig, client: Client) -> None:
 
 
 STORY: tuple[Callable[[Rig, Client], None], ...] = (
-    *(take_over, drill, take_down_and_edit, renew_anonymous_volume, update, survive_power_cut, roll_back),
-    *(prune_and_restart_engine, join, reboot_both, leave, survive_power_cut, rename_spare, give_back),
+    *(take_over, drill, take_down_and_edit, renew_anonymous_volume, update, rename_spare, survive_power_cut),
+    *(roll_back, prune_and_restart_engine, join, reboot_both, leave, survive_power_cut, give_back),
 )
 
 

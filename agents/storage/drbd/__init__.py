@@ -16,6 +16,7 @@ jobs         runs long work in the background, with its progress
 copying      copies and compares folders
 content      the layout of a volume, and the ways in and out of it
 maintenance  grows, compares and connects a volume that serves
+naming       follows the rename of a node
 owners       maps the ids of users
 mounts       mounts and unmounts
 agent        `ocf:vigil:Volume`

@@ -16,7 +16,7 @@ from agents.checks.step_program import serve
 from agents.common.formats.step_values import known
 from agents.common.linux import durable
 from agents.runner.host import StepError, run
-from agents.storage.drbd import disks, file_system, maintenance, records, tunnel
+from agents.storage.drbd import disks, file_system, maintenance, naming, records, tunnel
 from agents.storage.drbd.facts import Order, Volume
 from agents.storage.drbd.lineage import Disk, Fate, Side
 from agents.storage.drbd.settings import FENCING
@@ -142,6 +142,11 @@ def _mend(volume: Volume, _: Job) -> Job:
     return {}
 
 
+def _follow_name(volume: Volume, job: Job) -> Job:
+    naming.follow(records.need(volume.name), job["node"], job["members"])
+    return {}
+
+
 def _note_peer(volume: Volume, job: Job) -> Job:
     _note(volume, peer_left=str(job["fingerprint"]))
     return {}
@@ -222,6 +227,7 @@ _STEPS: Final[Mapping[str, Callable[[Volume, Job], Job]]] = {
     "note_peer": _note_peer,
     "prove": _prove,
     "mend": _mend,
+    "follow_name": _follow_name,
 }
 
 

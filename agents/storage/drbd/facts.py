@@ -29,7 +29,7 @@ KEY: Final = re.compile(r"[A-Za-z0-9+/]{43}=")
 FIRST_PORT: Final = 7789
 _INNER: Final = ipaddress.IPv4Address("169.254.77.0")
 """The tunnels' addresses follow this one. They are link-local, so no site routes them, and no cloud uses them."""
-_NEWER: Final = ("is_tunnelled", "trusted", "is_udp", "peer_key")
+_NEWER: Final = ("is_tunnelled", "trusted", "is_udp", "peer_key", "names")
 """A node of 0.6.0 refuses an order with one of these fields."""
 _SYSTEM: Final = ("/bin", "/boot", "/dev", "/lib", "/proc", "/run", "/sbin", "/sys", HOME)
 _PROGRAMS: Final = ("/opt/vigil", "/usr/bin", "/usr/lib", "/usr/lib64", "/usr/libexec", "/usr/sbin")
@@ -108,6 +108,11 @@ class Volume:
         first = survivor if self.node_ids[survivor] == 0 else successor
         return replace(self, addresses=addresses, first="" if first == min(addresses) else first)
 
+    def renamed(self, old: str, new: str) -> Volume:
+        """Return the volume after a node has got another name. It keeps its id and its addresses."""
+        addresses = {new if node == old else node: each for node, each in self.addresses.items()}
+        return self.with_nodes(addresses, next(node for node in self.addresses if node != old))
+
     def with_way_of(self, other: Volume) -> Volume:
         return replace(self, is_tunnelled=other.is_tunnelled, trusted=other.trusted)
 
@@ -145,7 +150,7 @@ class Order:
     """The parameters of a step. `addresses`: where to listen or to connect. `device`: one that the user has named.
 
     `anew`: look for a new disk, although the node may have one. `is_udp`: try that protocol instead of TCP.
-    `peer_key`: the public key of the tunnel's other end.
+    `peer_key`: the public key of the tunnel's other end. `names`: the former and the new name of the peer.
     """
 
     name: str
@@ -159,6 +164,7 @@ class Order:
     anew: bool = False
     is_udp: bool = False
     peer_key: str = ""
+    names: Sequence[str] = ()
 
     def __post_init__(self) -> None:
         _expect(NAME.fullmatch(self.name), f"a name such as shop, not {self.name!r}")
@@ -168,6 +174,7 @@ class Order:
         _expect(type(self.port) is int and 0 <= self.port < 1 << 16, "a port")
         _expect(type(self.size_bytes) is int and self.size_bytes >= 0, "a size")
         _expect(not self.peer_key or KEY.fullmatch(self.peer_key), "a public key of WireGuard")
+        _expect(len(self.names) in (0, 2) and all(map(NAME.fullmatch, self.names)), "two names of a node")
         for each in self.addresses:
             ipaddress.ip_address(each)
         for mistake in mistakes(self.folders):

@@ -41,6 +41,8 @@ class Record:
     """The inode of the complete copy that `crm unprotect` has made of each folder."""
     compared_ns: int = 0
     """The beginning of the last comparison of an original with its copy on the volume."""
+    was_renamed: bool = False
+    """This node has got another name, which its host name has to follow (`naming`)."""
 
 
 def find(name: str) -> Record | None:

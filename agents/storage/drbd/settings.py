@@ -65,6 +65,11 @@ def drbd(volume: Volume, secret: str, major: int, commands: str) -> str:
     return HEAD + f"resource {volume.resource} {{\n" + "".join(f"  {each}\n" for each in lines) + "}\n"
 
 
+def rename(text: str, old: str, new: str) -> str:
+    """Return a resource file with another name of a node. The secret and the user's edits stay."""
+    return re.sub(rf'(?<!\S)on\s+"?{re.escape(old)}"?(?=\s*\{{)', f"on {new}", text)
+
+
 def tunnel(volume: Volume, private_key: str, peer: str = "", peer_key: str = "") -> str:
     """Return the settings of a node's tunnel, in the format of wg(8). Without a peer they only keep the key."""
     lines = ["[Interface]", f"PrivateKey = {private_key}", f"ListenPort = {volume.port}"]

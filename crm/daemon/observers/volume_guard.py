@@ -52,6 +52,8 @@ class VolumeGuard:
         self._mendings: dict[str, asyncio.Task[None]] = {}
         self._running: set[str] = set()
         """The volumes that have been seen to run since their last start. Only these can leave in good order."""
+        self._named: set[str] = set()
+        """The volumes whose settings have this node's name. A rename restarts the daemon."""
         node.peers.handler(ARRIVAL.question, self._answer)
 
     async def close(self) -> None:
@@ -59,7 +61,11 @@ class VolumeGuard:
 
     async def before(self, operation: Operation) -> str:
         """Return why an operation must not run; "" if it may."""
-        if not (volume := _volume_of(operation)) or operation.action not in ("start", "stop"):
+        if not (volume := _volume_of(operation)):
+            return ""
+        if (problem := await self._follow_name(volume)) and operation.action == "start":
+            return f"the volume {volume} cannot be used: {problem}"
+        if operation.action not in ("start", "stop"):
             return ""
         for task in filter(None, (self._proofs.pop(volume, None), self._mendings.pop(volume, None))):
             task.cancel()
@@ -90,6 +96,17 @@ class VolumeGuard:
         is_apart = copy.state in (State.DISCONNECTED, State.SUSPENDED)
         if is_apart and (volume not in self._mendings or self._mendings[volume].done()):
             self._mendings[volume] = self._tasks.start(_mend(volume))
+
+    async def _follow_name(self, volume: str) -> str:
+        """Let a volume follow a rename of this node. Return why it cannot."""
+        if volume not in self._named:
+            members = [name for _, name in self._node.settings.nodes]
+            try:
+                await _run_here("follow_name", volume, node=self._node.settings.node_name, members=members)
+            except ApiError as error:
+                return error.message
+            self._named.add(volume)
+        return ""
 
     async def _judge_start(self, resource: str, volume: str) -> None:
         if not (answer := await _run_here("arrive", volume)):

@@ -123,13 +123,16 @@ def rename(
     _check_change(shell, operation="rename", name=node, new_name=name, force=bool(absent))
     lost, named = _cost(shell, node, force=force)
     leaves = f" It leaves the cluster for that. {lost or MOVES}" if _is_member(shell, node) else ""
-    if not shell.sure(f"Rename {node}?{leaves}", force, cost=lost):
+    has_volume = bool(volumes.list_volumes(shell.session.query_cib(), node))
+    host = f" Its host name becomes {name}, too, because DRBD needs that." if has_volume else ""
+    if not shell.sure(f"Rename {node}?{leaves}{host}", force, cost=lost):
         return
     risks.record(shell.live, named)
     able = {each["id"]: each["check"] for each in shell.live.call_patiently("fencing.devices", target=node)["devices"]}
     with advising(shell, f"to complete it:  {program()} cluster rename {node} {name}{_options(absent)}"):
         answer = _change_nodes(shell, operation="rename", name=node, new_name=name, force=bool(absent))
         if any(each.get("uname") == node for each in shell.session.query_cib().iterfind("configuration/nodes/node")):
+            volumes.tell_peers(shell.live, shell.session.query_cib(), node, name)
             changes.change(shell, lambda configuration: renaming.rename(configuration.target, node, name, able))
             for state in shell.session.query_cib().iterfind("status/node_state"):
                 if state.get("uname") == node:
@@ -139,6 +142,8 @@ def rename(
                 shell.warn(f"{text} still says {node}: change it if it means this node")
     shell.say(f"the nodes are now {_named(answer)}")
     _say_absent(shell, absent)
+    if has_volume:
+        shell.say(f"at its next start, it gets the host name {name}; put that into its /etc/hosts, too")
     if renaming.has_pills(shell.session.query_cib()):
         shell.say(f"no poison pill reaches {name} until you type there:  systemctl restart vigil-sbd")
     if answer.get("left"):

@@ -48,7 +48,7 @@ VOLUME: Final = Program("agents.storage.drbd", "volume.step")
 COMPOSE: Final = Program("agents.services.compose", "compose.step")
 ARRIVAL: Final = Program("agents.storage.drbd.arrival", "volume.arrival")
 ARRIVAL_STEPS: Final = {
-    **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer", "mend")},
+    **{name: Step(ARRIVAL, name, LOOK_S) for name in ("look", "arrive", "meet", "note_peer", "mend", "follow_name")},
     "prove": Step(ARRIVAL, "prove", 30 * DAY_S),
 }
 """The daemons run these by themselves, and no client can ask for them."""
@@ -120,6 +120,7 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(VOLUME, "save_file", HOUR_S, "began to save the deleted file of the volume {name} on {node}"),
         Step(VOLUME, "drop_disk", HOUR_S, "gave up the disk of the volume {name} on {node}"),
         Step(VOLUME, "pair", HOUR_S, "gave the volume {name} a new peer or way on {node}"),
+        Step(VOLUME, "rename_peer", HOUR_S, "gave the volume {name} on {node} the new name of its peer"),
         Step(VOLUME, "cancel", HOUR_S, "ended the work on the volume {name} on {node}"),
         Step(VOLUME, "remove", HOUR_S, "removed the settings of the volume {name} from {node}"),
         Step(VOLUME, "destroy", HOUR_S, "removed the unused volume {name} from {node}"),

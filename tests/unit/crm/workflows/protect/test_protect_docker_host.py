@@ -104,13 +104,15 @@ def test_a_project_that_shares_a_written_folder_cannot_leave(monkeypatch, capsys
     assert "shop writes /srv/photos, too" in capsys.readouterr().err
 
 
-def test_a_node_with_the_volume_can_only_get_the_name_that_drbd_knows(monkeypatch):
+def test_the_peer_of_a_renamed_node_has_to_learn_its_name(monkeypatch):
     cluster = Cluster(monkeypatch, "shop")
-    assert not list(renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha"))
     assert crm("--force protect --compose /srv/shop") == 0
-    (refusal,) = renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha")
-    assert "crm unprotect shop" in refusal
-    assert not list(renaming.list_obstacles(cluster, cluster.cib, "n1", "n1"))
+    assert not list(renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha"))
+    assert "becomes its host name" in next(renaming.list_obstacles(cluster, cluster.cib, "n1", "a" * 65))
+    renaming.tell_peers(cluster, cluster.cib, "n1", "alpha")
+    assert cluster.steps[-1] == "rename_peer"
+    cluster.cib.xpath("status/node_state[@uname='n2']")[0].attrib.update({"in_ccm": "false", "crmd": "offline"})
+    assert "first bring n2 online" in next(renaming.list_obstacles(cluster, cluster.cib, "n1", "alpha"))
 
 
 def test_the_printed_command_goes_on_with_a_project_that_has_left_its_group(monkeypatch):
