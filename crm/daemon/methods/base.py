@@ -100,12 +100,18 @@ class NodeMethods:
         number = next((each for each in group if node.name_of(each) == uname), None)
         if number is None:
             raise ApiError(errors.UNAVAILABLE, f"{uname} is no member of the cluster now")
+        view = node.controller.view
         try:
             async with asyncio.timeout(limit_s):
                 asked = here(params) if number == node.settings.node_id else node.peers.call(number, name, params)
                 return dict(await asked)
         except TimeoutError:
             raise ApiError(errors.TIMEOUT, f"{uname} did not answer within {limit_s:g} s") from None
+        except ApiError as error:
+            if error.code != errors.UNAVAILABLE or (now := node.controller.view) is view:
+                raise
+            who = f"{uname} has left" if now is not None and number not in now.group else "a node has joined or left"
+            raise ApiError(errors.UNAVAILABLE, f"{who} the cluster before the answer came") from None
 
     async def synchronised(self) -> None:
         """Wait until the members are synchronised. Await this before you compute a change to publish.

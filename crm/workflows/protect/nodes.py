@@ -94,4 +94,7 @@ def call(target: Target, method: str, node: str, step: str, order: Order) -> Any
     except ApiError as error:
         if error.code == errors.UNKNOWN_METHOD:
             raise WizardError(too_old(node)) from None
+        if error.code == errors.UNAVAILABLE:
+            advice = f"This command needs {node}. Repeat it when {node} is online; see:  crm status"
+            raise ApiError(error.code, f"{error.message}. {advice}") from None
         raise ApiError(error.code, f"{node}: {error.message}") from None
