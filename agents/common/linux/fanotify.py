@@ -20,7 +20,7 @@ OVERFLOW: Final = -1
 """It stands in place of a descriptor where the kernel has dropped events."""
 _CLOSE_ON_EXEC, _NONBLOCK = 0x1, 0x2
 _ADD, _REMOVE, _MOUNT, _IGNORED, _ALSO_AFTER_MODIFY, _FLUSH, _FILE_SYSTEM = 0x1, 0x2, 0x10, 0x20, 0x40, 0x80, 0x100
-_CLOSE_WRITE: Final = 0x8
+_CLOSE_WRITE, _OPEN = 0x8, 0x20
 _AT_FDCWD: Final = -100
 _EVENT_INTS, _DESCRIPTOR, _PID = 6, 4, 5
 """struct fanotify_event_metadata has the size of six ints."""
@@ -36,6 +36,11 @@ def watch_file_system(group: int, point: str) -> None:
     _mark(group, _ADD | _FILE_SYSTEM, point)
 
 
+def watch_opens(group: int, point: str) -> None:
+    """Report each file that is opened through this one mount. Its copies in other mount namespaces do not count."""
+    _mark(group, _ADD | _MOUNT, point, _OPEN)
+
+
 def ignore_mount(group: int, point: str) -> None:
     _mark(group, _ADD | _MOUNT | _IGNORED | _ALSO_AFTER_MODIFY, point)
 
@@ -48,8 +53,8 @@ def forget_file_system(group: int, point: str) -> None:
     _mark(group, _REMOVE | _FILE_SYSTEM, point)
 
 
-def _mark(group: int, flags: int, point: str) -> None:
-    by_library("fanotify_mark", group, flags, ctypes.c_uint64(_CLOSE_WRITE), _AT_FDCWD, os.fsencode(point))
+def _mark(group: int, flags: int, point: str, events: int = _CLOSE_WRITE) -> None:
+    by_library("fanotify_mark", group, flags, ctypes.c_uint64(events), _AT_FDCWD, os.fsencode(point))
 
 
 def read(group: int) -> tuple[list[int], list[int]]:

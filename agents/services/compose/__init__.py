@@ -9,6 +9,7 @@ these folders has the record of the images that have last run on the data. A sta
     places      looks at this machine's paths for those judgements
     docker      asks the engine, and runs Compose
     agreement   lets Compose compare the files with the containers
+    sources     watches which files Compose reads
     record      the images, networks and volumes that belong to the data
     mirrored    which node's record counts, if the mirror takes the place of DRBD
     starting    the unit's start, with `networks` and `volumes`

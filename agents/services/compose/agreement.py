@@ -9,29 +9,19 @@ or volumes a service shares. The image is the container's, because the record de
 """
 
 import json
-import os
 import pwd
-import re
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
-from typing import Any, Final
+from typing import Any
 
 from agents.common.linux import presence
-from agents.runner.containers import env_files
 from agents.runner.host import StepError
 from agents.services.compose import docker
 from agents.services.compose.docker import Invocation
 from agents.services.compose.project import SHARED_SPACES, Json, is_one_off, list_profiles, read_label
 from agents.storage.mirror.scope import is_within
-
-MAX_FILES: Final = 200
-"""So many files of a project are searched for further ones."""
-_REFERS: Final = re.compile(r"""\b(include|extends)["']?\s*:""")
-_WORD: Final = re.compile(r""""([^"\n]*)"|'([^'\n]*)'|((?:\$\{[^}\n]*\}|[^\s"',\[\]{}])+)""")
-_FILE: Final = re.compile(r".*\.(ya?ml|json|env)")
-_REMOTE: Final = re.compile(r"""(?m)^\s*-\s*(?:path:\s*)?["']?(oci://|git@|\w+://\S+\.git\b)""")
 
 
 def list_differing(called: Invocation, config: Json, containers: Sequence[Json]) -> list[Json]:
@@ -123,40 +113,3 @@ def list_unset(called: Invocation) -> list[str]:
             used.keys() - read_variables(called).keys(), key=lambda name: (bool(used[name]["DefaultValue"]), name)
         )
     return []
-
-
-def list_files(called: Invocation, services: Sequence[str], profiles: Sequence[str]) -> list[str]:
-    """Return the files from which Compose reads a project. Raise StepError if it fetches one from elsewhere.
-
-    Compose does not tell what it includes or extends. So each file of its kinds counts that such a file names.
-    """
-    found = list(called.files)
-    variables: dict[str, str] | None = None
-    for file in found:
-        if len(found) < MAX_FILES and _REFERS.search(text := _read_text(file)):
-            if _REMOTE.search(text.partition("include:")[2].partition("\nservices:")[0]):
-                raise StepError(
-                    f"{file} includes a remote file, which a start could not fetch; copy it into the project"
-                )
-            variables = read_variables(called) if variables is None else variables
-            words = (env_files.interpolate("".join(each), variables) for each in _WORD.findall(text))
-            folders = Path(file).parent, called.folder
-            named = (os.path.normpath(Path(top, each)) for each in words if _FILE.fullmatch(each) for top in folders)
-            found += [each for each in dict.fromkeys(named) if each not in found and os.path.isfile(each)]  # noqa: PTH113
-    beside = (str(Path(each).with_name(".env")) for each in found[len(called.files) :])
-    more = (*beside, *called.env_files, *_list_of_services(called, services, profiles))
-    return list(dict.fromkeys((*found, *filter(os.path.exists, more))))
-
-
-def _read_text(file: str) -> str:
-    with suppress(OSError):
-        return re.sub(r"(?m)(^|[ \t])#.*", "", Path(file).read_text("utf-8", "replace"))
-    return ""
-
-
-def _list_of_services(called: Invocation, services: Sequence[str], profiles: Sequence[str]) -> Iterator[str]:
-    with suppress(StepError):  # An older Compose does not tell them.
-        config = json.loads(called.run("config", "--format", "json", "--no-env-resolution", profiles=profiles))
-        for service in (config["services"].get(name, {}) for name in services):
-            named = (*(service.get("env_file") or ()), *(service.get("label_file") or ()))
-            yield from (each if isinstance(each, str) else each["path"] for each in named)

@@ -67,13 +67,14 @@ class Invocation:
         more: Sequence[str] = (),
         text: str = "",
         limit_s: float = ANSWER_S,
+        given: Mapping[str, str] = frozendict(),
     ) -> str:
         """Return the output of Compose. `more`: further files. `text`: its input. Raise StepError."""
         options = ["--project-name", self.name, "--project-directory", self.folder]
         options += [word for each in profiles for word in ("--profile", each)]
         options += [word for each in (*self.files, *more) for word in ("--file", each)]
         options += [word for each in self.env_files for word in ("--env-file", each)]
-        return run_compose(*options, *words, folder=self.folder, home=self.home, text=text, limit_s=limit_s)
+        return run_compose(*options, *words, folder=self.folder, home=self.home, text=text, limit_s=limit_s, given=given)
 
     def resolve(self, used: Collection[str]) -> Json:
         """Return the project with all profiles, or at least with the services that are used. Raise StepError."""
@@ -86,10 +87,10 @@ class Invocation:
 
 
 def run_compose(
-    *words: str, folder: str = "/", home: str = ROOTS_HOME, text: str = "", limit_s: float = ANSWER_S
+    *words: str, folder: str = "/", home: str = ROOTS_HOME, text: str = "", limit_s: float = ANSWER_S, given: Mapping[str, str] = frozendict()
 ) -> str:
-    # The set-up and each start have to resolve the files alike, so no other variable reaches them.
-    variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": home, "PWD": folder}
+    # The set-up and each start have to resolve the files alike, so `given` has only settings of Compose itself.
+    variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": home, "PWD": folder, **given}
     variables["DOCKER_CONFIG"] = f"{ROOTS_HOME}/.docker"  # Otherwise root would run the plugins of that home.
     command = ("docker", f"--host=unix://{RUN}/docker.sock", "compose", *words)
     try:

@@ -20,7 +20,7 @@ from agents.common.secrecy import covered
 from agents.network.cloud import inspection as cloud
 from agents.runner.containers import duties, excuses
 from agents.runner.host import StepError
-from agents.services.compose import agreement, docker, facts, networks, places, project, record, volumes
+from agents.services.compose import agreement, docker, facts, networks, places, project, record, sources, volumes
 from agents.services.compose.docker import Invocation
 from agents.services.compose.facts import Order, Survey
 from agents.services.compose.project import Json
@@ -180,8 +180,9 @@ def judge(
         agreement.list_unset(called) if differing else (),
         agreement.read_variables(called) if has_secrets else (),
     )
-    files = agreement.list_files(called, services, project.list_profiles(config, services))
-    return Look(project.survey(config, services, containers, files, site, judgement), config, services, files=files)
+    files, doubts = sources.list_files(called, services)
+    survey = project.survey(config, services, containers, files, site, judgement)
+    return Look(replace(survey, limits=[*survey.limits, *doubts]), config, services, files=files)
 
 
 def _find_service_address(config: Json) -> str:

@@ -36,6 +36,7 @@ from agents.services.compose import (
     mirrored,
     outlook,
     record,
+    sources,
     starting,
 )
 from agents.services.compose.docker import Invocation
@@ -76,6 +77,7 @@ def engine(tmp_path, monkeypatch):
     (tmp_path / "home/shop").mkdir(parents=True)
     monkeypatch.setattr(docker, "RUN", tmp_path)
     monkeypatch.setattr(docker, "run_compose", made.compose)
+    monkeypatch.setattr(sources, "list_files", lambda called, _: (called.files, []))
     made.flushes = []
     monkeypatch.setattr(docker, "run", lambda *words: made.flushes.append((words[0], set(made.images))))
     monkeypatch.setattr(facts, "RUN", tmp_path / "run")
