@@ -6,6 +6,7 @@ these folders has the record of the images that have last run on the data. A sta
     facts       the values that `crm.workflows.protect.compose` and the nodes exchange
     project     judges a resolved project: what follows the service, and what cannot
     neighbours  finds the projects that share a network or a folder
+    outsiders   finds those of them that are not protected
     places      looks at this machine's paths for those judgements
     docker      asks the engine, and runs Compose
     agreement   lets Compose compare the files with the containers

@@ -38,6 +38,7 @@ def add_report(result: Result, unit: str) -> Result:
         found = [HostProblem(Unmet.SOFTWARE_MISSING, cause, *remedy, item=item) for item, cause in lacks.items()]
         found += (_of_unhealthy(name) for name, state in containers.items() if docker.is_unhealthy(state))
         found += map(_of_kept, report.get("kept", ()))
+        found += (_of_outsider(project, *each) for each in report.get("outsiders", ()))
         found += [_of_failure(project, report["failure"])] if report.get("failure") else []
     watched = stamps(file, pulses, f"/proc/{shown.get('MainPID')}", f"/run/systemd/units/invocation:{keeper}")
     obstacles = (*result.obstacles, *found)
@@ -49,6 +50,11 @@ def _of_failure(project: str, failure: str) -> HostProblem:
     cause = f"the project {project} has not started, and the others go on without it: {failure}"
     again = command_line(("systemctl", "restart", facts.name_unit(project)))
     return HostProblem(Unmet.PART_DOWN, cause, "after the repair, start it again", again, item=project)
+
+
+def _of_outsider(project: str, other: str, joining: str) -> HostProblem:
+    cause = f"the project {other} shares a network or a folder with {project}, but is not protected, so it stays behind"
+    return HostProblem(Unmet.PART_STAYS, cause, "add it to the service", joining, item=other)
 
 
 def _of_kept(name: str) -> HostProblem:

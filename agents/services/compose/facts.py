@@ -7,9 +7,11 @@ from dataclasses import asdict, dataclass, field
 from pathlib import Path
 from typing import Any, Final
 
+from agents.common.foreign_text import command_line
 from agents.common.formats.step_values import known
 from agents.runner.containers import duties
 from agents.storage.drbd.facts import COMPOSE_HOME, COMPOSE_UNIT
+from agents.storage.mirror.scope import is_within
 
 NAME: Final = re.compile(r"[a-z0-9][a-z0-9_-]{0,47}")
 """The names that Compose gives a project, as far as they fit into the name of a volume."""
@@ -43,6 +45,12 @@ def locate_record(project: str) -> str:
 def find_project(unit: str) -> str:
     """Return the project of a unit that `crm protect --compose` has written, or ""."""
     return found[1] if (found := _UNIT.fullmatch(unit)) else ""
+
+
+def format_joining(folder: str, service: str = "", node: str = "") -> str:
+    """Return the line that adds a project to its neighbours. `node`: where it runs, if their `service` is elsewhere."""
+    move = (("crm", "--wait", "resource", "move", service, node), ("crm", "resource", "clear", service))
+    return " && ".join(map(command_line, (*(move if node else ()), ("crm", "protect", "--compose", folder))))
 
 
 @dataclass(frozen=True, slots=True)
@@ -93,6 +101,7 @@ class Survey:
     """What follows a project, and what does not. The sentences begin in lower case.
 
     `problems` prevent the set-up. A person has to accept `limits`. Each node needs `paths`, `volumes` and `networks`.
+    `joined`: all networks of the project.
     """
 
     folders: Sequence[str] = ()
@@ -101,6 +110,7 @@ class Survey:
     paths: Sequence[str] = ()
     volumes: Sequence[str] = ()
     networks: Sequence[str] = ()
+    joined: Sequence[str] = ()
 
 
 @dataclass(frozen=True, slots=True)
@@ -108,6 +118,7 @@ class Neighbour:
     """A project of a node. It shares a network or a folder with the projects `tied`, and with `strangers`.
 
     `rank` orders the starts: 1 if it publishes a port, as a proxy does, and 2 if it runs in the network of another one.
+    `paths`: its folder, and all that it mounts. `written`: those of them that would follow it.
     """
 
     name: str
@@ -115,6 +126,14 @@ class Neighbour:
     tied: Sequence[str] = ()
     strangers: Sequence[str] = ()
     rank: int = 0
+    networks: Sequence[str] = ()
+    paths: Sequence[str] = ()
+    written: Sequence[str] = ()
+
+    def needs(self, other: Neighbour) -> bool:
+        """Return whether it uses a network or a folder of the other one, which may be on another node."""
+        has_folder = any(is_within(path, each) for path in self.paths for each in other.written)
+        return has_folder or not {*self.networks}.isdisjoint(other.networks)
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,6 +15,7 @@ import threading
 import time
 from collections.abc import Mapping, Sequence
 from contextlib import closing, suppress
+from dataclasses import asdict
 from pathlib import Path
 from typing import Final
 from xml.etree import ElementTree
@@ -26,7 +27,8 @@ from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, independence, late_volumes, leftovers, outlook, record
+from agents.services.compose import checks, docker, facts, images, independence, late_volumes, leftovers, outlook, outsiders, record
+from agents.services.compose.facts import Neighbour
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json
 from agents.services.compose.record import Record
@@ -47,14 +49,22 @@ class Keeper:
         self._reported: set[str] = set()
         self._staying: set[str] = set()
         self._kept: Sequence[str] = ()
+        self._outsiders: Sequence[Sequence[str]] = ()
         self._lookout = outlook.Lookout(
             settings.name, settings.node, settings.describe, has_neighbours=settings.has_neighbours()
         )
         self._retry_s = self._probe_s = self._give_s = 0.0
 
-    def do_round(self, now_s: float) -> None:
+    def describe(self) -> Neighbour:
+        """Return what the project uses, on whichever node it runs."""
+        survey = outlook.read(name := self._settings.name) or asdict(self._exchange.survey)
+        return Neighbour(name, self._settings.folder, networks=survey.get("joined", ()), written=survey["folders"])
+
+    def do_round(self, now_s: float, outside: Sequence[Neighbour] = ()) -> None:
+        """`outside`: the unprotected projects of this node that need this one."""
         name = self._settings.name
         try:
+            self._outsiders = [(each.name, self._format_joining(each)) for each in outside]
             self._kept = leftovers.list_kept(name)
             if found := record.note_containers(name, self._settings.node):
                 images.keep_only(name, found.wanted)
@@ -73,6 +83,19 @@ class Keeper:
                 self._be_spare(now_s)
         except FAILURES as error:
             self._tell({"unknown": f"it cannot keep the images of {name} up to date: {error}"})
+
+    def _format_joining(self, other: Neighbour) -> str:
+        if record.read(self._settings.name):
+            return facts.format_joining(other.folder)
+        service = self._settings.name
+        with suppress(ApiError), closing(self._settings.connect()) as client:
+            service = _find_id(client, f"//resources/*[descendant-or-self::{self._primitive}]") or service
+        return facts.format_joining(other.folder, service, self._settings.describe(self._settings.node))
+
+    @property
+    def _primitive(self) -> str:
+        """The step of an XPath that leads to the project's resource."""
+        return f"primitive[@type='{facts.name_unit(self._settings.name).removesuffix('.service')}']"
 
     def _fetch_pruned(self, now_s: float) -> None:
         """Get the images of hooks and finished jobs back, which a prune takes because no container has them."""
@@ -114,12 +137,11 @@ class Keeper:
         if not running or (running <= self._reported and now_s < self._probe_s):
             return
         self._reported, self._probe_s = running, now_s + RETRY_S
-        unit = f"//resources//primitive[@type='{facts.name_unit(name).removesuffix('.service')}']"
         node = self._settings.describe(self._settings.node)
         text = f"found containers of {name} on the spare {node}"
         try:
-            with closing(Client(str(Path(self._settings.resolved).parent))) as client:
-                resource = ElementTree.fromstring(client.call("cib.query", xpath=unit)["xml"]).get("id")
+            with closing(self._settings.connect()) as client:
+                resource = _find_id(client, f"//resources//{self._primitive}")
                 if resource and record.read(name) is None:
                     client.call("events.request", text=text)
                     client.call("resource.refresh", resource=resource, node=node, alone=True)
@@ -137,10 +159,25 @@ class Keeper:
 
     def _tell(self, lacks: Mapping[str, str], containers: Mapping[str, str] | None = None, failure: str = "") -> None:
         file = checks.locate_report(self._settings.name)
-        text = json.dumps({"lacks": lacks, "containers": containers or {}, "kept": self._kept, "failure": failure})
+        report = {"lacks": lacks, "containers": containers or {}, "failure": failure}
+        text = json.dumps({**report, "kept": self._kept, "outsiders": self._outsiders})
         if not presence.exists(file) or file.read_text("utf-8") != text:
             durable.write(file, text)
             sys.stderr.writelines(f"{each}\n" for each in lacks.values())
+
+
+def _find_id(client: Client, xpath: str) -> str:
+    return ElementTree.fromstring(client.call("cib.query", xpath=xpath)["xml"]).get("id", "")
+
+
+def do_rounds(keepers: Mapping[str, Keeper]) -> None:
+    """Let the keeper of each project do its round."""
+    outside = []
+    with suppress(*FAILURES):  # Each round reports a Docker that does not answer.
+        protected = [each.name for each in Settings.load_all()]
+        outside = list(outsiders.find([each.describe() for each in keepers.values()], protected))
+    for name, keeper in keepers.items():
+        keeper.do_round(time.monotonic(), [each for member, each in outside if member == name])
 
 
 def _note_creations(projects: Sequence[Settings]) -> None:
@@ -204,12 +241,12 @@ def main(name: str) -> None:
     with suppress(*FAILURES):
         root = docker.read_root()
     boot_guard.guard(facts.name_keeper(name), [Named(DOCKER, project=each.name) for each in projects], root)
-    keepers, listener = [Keeper(each, Exchange(each)) for each in projects], Listener(first.port, Exchange(first))
+    keepers = {each.name: Keeper(each, Exchange(each)) for each in projects}
+    listener = Listener(first.port, Exchange(first))
     while True:
         with suppress(*FAILURES):  # The daemon may not have written its settings yet. The spare reports a silent port.
             listener.open()
-        for keeper in keepers:
-            keeper.do_round(time.monotonic())
+        do_rounds(keepers)
         time.sleep(ROUND_S)
 
 

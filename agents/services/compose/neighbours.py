@@ -5,26 +5,22 @@ network of the other's container. It needs only the engine's short list of conta
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
 from agents.runner.containers.container_names import COMPOSE
 from agents.services.compose.facts import Neighbour
 from agents.services.compose.project import BUILT_IN_NETWORKS, Json
-from agents.storage.mirror.scope import is_within
 
 
 @dataclass(frozen=True, slots=True)
 class _Uses:
+    named: Neighbour
     ids: frozenset[str]
-    networks: frozenset[str]
-    paths: frozenset[str]
-    written: frozenset[str]
     hosts: frozenset[str]
     """The ids of the containers in whose network it runs."""
 
     def needs(self, other: _Uses) -> bool:
-        has_folder = any(is_within(path, each) for path in self.paths for each in other.written)
-        return bool(self.networks & other.networks or self.hosts & other.ids) or has_folder
+        return bool(self.hosts & other.ids) or self.named.needs(other.named)
 
 
 def find(containers: Sequence[Json], can_follow: Callable[[str], bool]) -> list[Neighbour]:
@@ -40,9 +36,10 @@ def find(containers: Sequence[Json], can_follow: Callable[[str], bool]) -> list[
     running = {name: own for name, own in projects.items() if any(each["State"] == "running" for each in own)}
     uses = {name: _list_uses(own, can_follow) for name, own in running.items()}
     return [
-        Neighbour(
-            name,
-            _read(
+        replace(
+            own.named,
+            name=name,
+            folder=_read(
                 max(running[name], key=lambda each: (each["State"] == "running", each["Created"])),
                 "project.working_dir",
             ),
@@ -69,9 +66,13 @@ def _list_uses(containers: Sequence[Json], can_follow: Callable[[str], bool]) ->
     networks = {name for each in containers for name in (each.get("NetworkSettings") or {}).get("Networks") or ()}
     modes = ((each.get("HostConfig") or {}).get("NetworkMode", "") for each in containers)
     return _Uses(
+        Neighbour(
+            "",
+            "",
+            networks=sorted(networks.difference(BUILT_IN_NETWORKS)),
+            paths=sorted(folders | {each["Source"] for each in mounts}),
+            written=sorted(filter(can_follow, written)),
+        ),
         frozenset(each["Id"] for each in containers),
-        frozenset(networks.difference(BUILT_IN_NETWORKS)),
-        frozenset(folders | {each["Source"] for each in mounts}),
-        frozenset(filter(can_follow, written)),
         frozenset(each.removeprefix("container:") for each in modes if each.startswith("container:")),
     )

@@ -254,6 +254,7 @@ class _Findings:
         """The paths that do not move by themselves, each with its real path and a sentence."""
         self._volumes: set[str] = set()
         self._networks: set[str] = set()
+        self._joined: set[str] = set()
         self._limits: list[str] = []
         self.problems: list[str] = []
 
@@ -266,7 +267,8 @@ class _Findings:
         limits = [text for _, real, text in self._staying if text and not follows(real)]
         paths = [each for path, real, _ in self._staying for each in (path, real) if not follows(each)]
         problems, limits = (list(dict.fromkeys(each)) for each in (self.problems, [*self._limits, *limits]))
-        return Survey(sorted(tops), problems, limits, sorted(set(paths)), sorted(self._volumes), sorted(self._networks))
+        names = map(sorted, (set(paths), self._volumes, self._networks, self._joined))
+        return Survey(sorted(tops), problems, limits, *names)
 
     def add_path(self, user: str, path: str, *, is_written: bool) -> None:
         if path in _OF_EACH_NODE:
@@ -359,6 +361,7 @@ class _Findings:
 
     def _add_network(self, user: str, network: Json) -> None:
         made = self._site.networks.get(name := network["name"], {})
+        self._joined.add(name)
         if (driver := network.get("driver") or made.get("Driver")) in ("macvlan", "ipvlan"):
             self._limits.append(
                 f"{user} is in the {driver} network {name}. Each node needs its interface, and the cluster "

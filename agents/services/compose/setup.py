@@ -28,9 +28,8 @@ from agents.services.compose import (
     late_volumes,
     leftovers,
     mirrored,
-    neighbours,
     outlook,
-    places,
+    outsiders,
     project,
     record,
     starting,
@@ -97,7 +96,7 @@ def _inspect(order: Order) -> Host:
     if any("userns" in each for each in info.get("SecurityOptions") or ()):
         return Host("its Docker has userns-remap, with which this command is not tested")
     engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
-    projects = _list_projects(engine["folder"])
+    projects = _list_projects()
     name = order.name or _find_name(order.folder, projects)
     free_ports, lacks = list(filter(_is_free, facts.PORTS)), list(outlook.list_lacks(order))
     host = Host("", engine, name, projects=projects, free_ports=free_ports, lacks=lacks)
@@ -165,12 +164,13 @@ def _list_lost_images(services: Sequence[str], containers: Sequence[Json]) -> It
             yield f"Docker no longer has the image of {name}; let it use the present one:  docker compose up -d"
 
 
-def _list_projects(root: str) -> list[Neighbour]:
-    site = project.Site("", root, "", places.look_at)
-    found = neighbours.find(docker.call("GET", "/containers/json", all="1"), site.can_follow)
-    resting = (each for each in Settings.load_all() if all(each.name != other.name for other in found))
-    found += [Neighbour(each.name, each.folder) for each in resting if record.read(each.name)]
-    return [replace(each, folder=os.path.realpath(each.folder)) for each in found]
+def _list_projects() -> list[Neighbour]:
+    found = outsiders.list_running()
+    for each in (each for each in Settings.load_all() if all(each.name != other.name for other in found)):
+        if noted := record.read(each.name):
+            folder, written = os.path.realpath(each.folder), outlook.read(each.name).get("folders", ())
+            found.append(Neighbour(each.name, folder, networks=[*noted.networks], written=written))
+    return found
 
 
 def _find_name(folder: str, projects: Sequence[Neighbour]) -> str:

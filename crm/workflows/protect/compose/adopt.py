@@ -246,9 +246,10 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
     if older := [too_old(node) for node, each in hosts.items() if each.is_older]:
         raise refusal(wish.folder, older)
     home, asked = _find_home(hosts, wish.folder)
-    chosen = members.choose(cib, wish.service, asked, hosts[home].projects)
+    elsewhere = [each for node, host in hosts.items() if node != home for each in host.projects]
+    chosen = members.choose(cib, wish.service, asked, hosts[home].projects, elsewhere)
     pair = _choose_pair(cib, wish, chosen.name if chosen.service else "", list(states))
-    if problems := [*_check_pair(pair, home, list(hosts)), *_check_members(cib, chosen, home)]:
+    if problems := [*_check_pair(pair, home, list(hosts)), *_check_members(cib, chosen, home, wish.folder)]:
         raise refusal(chosen.name, problems)
     has_mirror = mirror.has(cib, [*chosen.present, *(each.name for each in chosen.taken)])
     lacks = [] if chosen.service or has_mirror else list(disks.list_obstacles(target, cib, pair))
@@ -290,7 +291,7 @@ def _choose_keeper(target: Target, home: str, pair: Sequence[str], first: str) -
     return next(((each.keeper or first, each.port) for each in hosts if each.port), (first, free))
 
 
-def _check_members(cib: _Element, chosen: Members, home: str) -> Iterator[str]:
+def _check_members(cib: _Element, chosen: Members, home: str, folder: str) -> Iterator[str]:
     for each in (each.name for each in chosen.taken if not facts.NAME.fullmatch(each.name)):
         yield f"a project is called {each!r}; expected up to 48 small letters, digits, _ and -"
     if chosen.service is None:
@@ -299,8 +300,8 @@ def _check_members(cib: _Element, chosen: Members, home: str) -> Iterator[str]:
         yield f"it is leaving its service; first finish that:  crm unprotect {facts.name_unit(project)}"
     is_joined = any(each.name not in chosen.present for each in chosen.taken)
     if is_joined and {each.node for each in places(find(state_in(cib), chosen.service.name))} != {home}:
-        move = command_line(("crm", "resource", "move", chosen.service.name, home))
-        yield f"the new project runs on {home}, and the service does not; first:  {move}"
+        both = facts.format_joining(folder, chosen.service.name, home)
+        yield f"the new project belongs to this service, and runs on {home}, where the service does not; type:  {both}"
 
 
 def _choose_pair(cib: _Element, wish: ComposeRequest, service: str, members: list[str]) -> list[str]:

@@ -1,8 +1,8 @@
 """Decides which projects a command takes over, and the service to which they belong. It asks no node.
 
 Theory of operation. The user names a project's folder, or a folder above several. A new project brings along all new
-ones that are tied to it. It joins the service of a project to which it is tied, or that of `--name` or `--ip`.
-A project that has left a service stays out of it until the user names it again.
+ones that are tied to it. It joins the service of a project to which it is tied, on any node, or that of `--name`
+or `--ip`. A project that has left a service stays out of it until the user names it again.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -58,14 +58,14 @@ def list_projects(service: Service) -> list[str]:
     return list(filter(None, map(facts.find_project, service.units)))
 
 
-def choose(cib: _Element, wish: ProtectRequest, asked: Sequence[Neighbour], everyone: Sequence[Neighbour]) -> Members:
-    """Raise WizardError if the projects cannot be one service."""
+def choose(cib: _Element, wish: ProtectRequest, asked: Sequence[Neighbour], everyone: Sequence[Neighbour], elsewhere: Sequence[Neighbour] = ()) -> Members:
+    """`elsewhere`: the projects of the other nodes. Raise WizardError if the projects cannot be one service."""
     known = services(cib)
     owners = {project: each for each in known for project in list_projects(each)}
     taken = _with_tied(asked, everyone, owners)
     named = [each for each in owners.values() if each.name == wish.name or wish.ip in each.addresses]
     own = [owners[each.name] for each in asked if each.name in owners]
-    found = {each.name: each for each in own or named or _list_near(taken, owners)}
+    found = {each.name: each for each in own or named or _list_near(taken, [*everyone, *elsewhere], owners)}
     if len(found) > 1:
         leave = command_line(("crm", "unprotect", max(found)))
         advice = f"name one project's folder and its service with --name, or first:  {leave}"
@@ -88,8 +88,14 @@ def _with_tied(
     return taken
 
 
-def _list_near(taken: Sequence[Neighbour], owners: Mapping[str, Service]) -> list[Service]:
-    return [owners[name] for each in taken for name in each.tied if name in owners]
+def _list_near(taken: Sequence[Neighbour], known: Sequence[Neighbour], owners: Mapping[str, Service]) -> list[Service]:
+    """Return the services that these projects need, also if one is stopped or on another node."""
+    return [
+        owners[other.name]
+        for each in taken
+        for other in known
+        if other.name in owners and (other.name in each.tied or each.needs(other))
+    ]
 
 
 def _propose_name(asked: Sequence[Neighbour]) -> str:

@@ -120,21 +120,21 @@ def test_a_refusal_changes_nothing(monkeypatch, capsys, node, answer, more, word
 
 
 HOST = [
-    Neighbour("alone", "/srv/alone"),
+    Neighbour("alone", "/srv/alone", networks=["far"], paths=["/srv/photos/new"]),
     Neighbour("notes", "/srv/notes", ["proxy"], ["backup"]),
     Neighbour("proxy", "/srv/proxy", ["notes", "wiki"], rank=1),
     Neighbour("wiki", "/srv/wiki", ["proxy"]),
 ]
 
 
-def choose(asked, name="", **present):
+def choose(asked, name="", elsewhere=(), **present):
     primitive = '<primitive id="{0}-unit" class="systemd" type="compose-project-{0}"/>'.format
     groups = "".join(
         f'<group id="{key}">{"".join(map(primitive, each.split()))}</group>' for key, each in present.items()
     )
     cib = etree.fromstring(f"<cib><configuration><resources>{groups}</resources></configuration></cib>")
     return members.choose(
-        cib, ProtectRequest(("compose",), name=name), [each for each in HOST if each.name in asked.split()], HOST
+        cib, ProtectRequest(("compose",), name=name), [each for each in HOST if each.name in asked.split()], HOST, elsewhere
     )
 
 
@@ -145,6 +145,8 @@ def choose(asked, name="", **present):
         ("alone notes proxy wiki", {}, "docker", "alone notes wiki proxy"),
         ("alone", {"web": "notes proxy"}, "alone", "alone"),
         ("alone", {"web": "notes proxy", "name": "web"}, "web", "notes alone proxy"),
+        ("alone", {"web": "far", "elsewhere": [Neighbour("far", "", networks=["far"])]}, "web", "far alone"),
+        ("alone", {"web": "far", "elsewhere": [Neighbour("far", "", written=["/srv/photos"])]}, "web", "far alone"),
         ("wiki", {"web": "notes proxy"}, "web", "notes wiki proxy"),
         ("proxy", {"web": "notes proxy"}, "web", "notes proxy"),
     ],
