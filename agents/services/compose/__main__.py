@@ -16,14 +16,17 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     for each in Settings.load_all()[:1]:
         each.tell_run_dir()
     if step == "inspect":
-        return asdict(setup.inspect(order))
+        first, *more = map(asdict, setup.inspect(order.parts))
+        return {**first, "more": more}
     if not order.name:
         raise ValueError("expected the name of a project")
     if step == "install":
-        setup.install(order, job["resolved"])
+        setup.install(order.parts, job["resolved"])
+    elif step in ("adopt", "remove"):
+        {"adopt": setup.adopt, "remove": setup.remove}[step](order.parts)
     else:
-        steps = (setup.fetch, setup.adopt, setup.pause, setup.resume, setup.remove)
-        {each.__name__: each for each in steps}[step](order)
+        for each in order.parts:
+            {"fetch": setup.fetch, "pause": setup.pause, "resume": setup.resume}[step](each)
     return {}
 
 

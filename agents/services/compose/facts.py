@@ -3,7 +3,7 @@
 import json
 import re
 from collections.abc import Mapping, Sequence
-from dataclasses import asdict, dataclass, field
+from dataclasses import asdict, dataclass, field, replace
 from pathlib import Path
 from typing import Any, Final
 
@@ -23,7 +23,7 @@ START_S: Final = 600
 LEAST_STOP_S: Final = 90
 LOG_MARK: Final = " | "
 """It stands between the name of a container and a line of its log."""
-_NEWER: Final = ("keeper", "followed")
+_NEWER: Final = ("keeper", "followed", "more")
 """A node of 0.6.0 refuses an order with one of these fields."""
 _UNIT: Final = re.compile(rf"{COMPOSE_UNIT}({NAME.pattern})\.service")
 
@@ -57,7 +57,7 @@ def format_joining(folder: str, service: str = "", node: str = "") -> str:
 class Order:
     """The parameters of a step. `paths`, `volumes` and `networks`: what the node is asked to look for.
 
-    `followed`: the folders of the service's other projects.
+    `followed`: the folders of the service's other projects. `more`: the orders of further projects for the same step.
     """
 
     name: str = ""
@@ -73,6 +73,7 @@ class Order:
     is_mirrored: bool = False
     keeper: str = ""
     followed: Sequence[str] = ()
+    more: Sequence[Order] = ()
 
     def __post_init__(self) -> None:
         if not (NAME.fullmatch(self.name) if self.name else self.folder):
@@ -83,6 +84,16 @@ class Order:
             raise ValueError(f"the folder is {self.folder!r}; expected a whole path, such as /srv/shop")
         if not all(type(each) is int and 0 <= each < 1 << 16 for each in (self.port, self.stop_s)):
             raise ValueError("expected numbers for the port and the time")
+        if any(each.more or not each.name for each in self.more):
+            raise ValueError("expected a name in each further order, and no further ones in it")
+
+    @classmethod
+    def of_all(cls, orders: Sequence[Order]) -> Order:
+        return replace(orders[0], more=tuple(orders[1:]))
+
+    @property
+    def parts(self) -> list[Order]:
+        return [replace(self, more=()), *self.more]
 
     def text(self) -> str:
         return json.dumps({name: value for name, value in asdict(self).items() if value or name not in _NEWER})
@@ -91,7 +102,8 @@ class Order:
     def of(cls, text: str) -> Order:
         """Raise ValueError unless the text is a valid order."""
         try:
-            return cls(**json.loads(text))
+            given = json.loads(text)
+            return cls(**{**given, "more": tuple(cls(**each) for each in given.get("more", ()))})
         except (TypeError, AttributeError) as error:
             raise ValueError(f"expected an order for a project: {error}") from None
 

@@ -1,4 +1,7 @@
-"""Inspects a node for `crm protect --compose`, and installs and removes a project's unit and its keeper."""
+"""Inspects a node for `crm protect --compose`, and installs and removes the units of projects and their keeper.
+
+A step takes the orders of all projects at once, because each start of the keeper surveys all of them.
+"""
 
 import grp
 import json
@@ -8,8 +11,10 @@ import shutil
 import socket
 import sys
 from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Final
 
@@ -82,36 +87,46 @@ WantedBy=multi-user.target
 """
 
 
-def inspect(order: Order) -> Host:
+def inspect(orders: Sequence[Order]) -> list[Host]:
+    """Return an answer for each order. Only the first one has the node's projects and accounts."""
     try:
-        return _inspect(order)
+        node = _inspect_node()
     except (StepError, OSError) as error:
-        return Host(str(error))
+        node = Host(str(error))
+    with ThreadPoolExecutor(os.process_cpu_count()) as threads:
+        first, *more = threads.map(partial(_inspect_project, node), orders)
+    return [first, *(replace(each, projects=(), users={}, groups={}) for each in more)]
 
 
-def _inspect(order: Order) -> Host:
+def _inspect_node() -> Host:
     if shutil.which("docker") is None:
         return Host("it lacks Docker; expected docker with its plugin compose")
     info = docker.call("GET", "/info")
     if any("userns" in each for each in info.get("SecurityOptions") or ()):
         return Host("its Docker has userns-remap, with which this command is not tested")
-    engine = {"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]}
-    projects = _list_projects()
-    name = order.name or _find_name(order.folder, projects)
-    free_ports, lacks = list(filter(_is_free, facts.PORTS)), list(outlook.list_lacks(order))
-    host = Host("", engine, name, projects=projects, free_ports=free_ports, lacks=lacks)
-    host = replace(host, folder=order.folder and os.path.realpath(order.folder))
-    users, groups = {each.pw_name: each.pw_uid for each in pwd.getpwall()}, grp.getgrall()
-    host = replace(host, users=users, groups={each.gr_name: each.gr_gid for each in groups})
-    if not name:
-        docker.run_compose("version")
-        return host
-    containers, found = docker.describe(docker.list_containers(name)), record.read(name)
-    host = _add_containers(host, containers, found)
-    if not (order.folder and (host.running or found)):
-        docker.run_compose("version")
-        return host
-    return _add_survey(host, order, containers, found)
+    docker.run_compose("version")
+    return Host(
+        engine={"folder": info["DockerRootDir"], "storage driver": info["Driver"], "processor": info["Architecture"]},
+        projects=_list_projects(),
+        free_ports=list(filter(_is_free, facts.PORTS)),
+        users={each.pw_name: each.pw_uid for each in pwd.getpwall()},
+        groups={each.gr_name: each.gr_gid for each in grp.getgrall()},
+    )
+
+
+def _inspect_project(node: Host, order: Order) -> Host:
+    if node.problem:
+        return node
+    try:
+        name, lacks = order.name or _find_name(order.folder, node.projects), list(outlook.list_lacks(order))
+        host = replace(node, name=name, lacks=lacks, folder=order.folder and os.path.realpath(order.folder))
+        if not name:
+            return host
+        containers, found = docker.describe(docker.list_containers(name)), record.read(name)
+        host = _add_containers(host, containers, found)
+        return _add_survey(host, order, containers, found) if order.folder and (host.running or found) else host
+    except (StepError, OSError) as error:
+        return Host(str(error))
 
 
 def _add_containers(host: Host, containers: Sequence[Json], found: Record | None) -> Host:
@@ -196,8 +211,24 @@ def _is_free(port: int) -> bool:
     return False
 
 
-def install(order: Order, resolved: str) -> None:
-    """Write the units, and start the keeper. The node `home` gets the record. The containers stay as they are."""
+def install(orders: Sequence[Order], resolved: str) -> None:
+    """Write the units, and start the keeper. The node `home` gets the records. The containers stay as they are."""
+    facts.HOME.mkdir(exist_ok=True)
+    durable.flush(facts.HOME.parent)
+    with ThreadPoolExecutor(os.process_cpu_count()) as threads:
+        keepers = set(threads.map(partial(_install_project, resolved), orders))
+    for each in Settings.load_all():  # A project that was alone may have got neighbours.
+        if each.keeper_name in keepers and (found := record.read(each.name)):
+            duties.write(facts.name_unit(each.name), found.duties, has_neighbours=each.has_neighbours())
+    for keeper in keepers:
+        durable.write(UNITS / facts.name_keeper(keeper), _HEAD + _KEEPER.format(keeper=keeper, python=sys.executable))
+        run("systemctl", "enable", facts.name_keeper(keeper))
+        run("systemctl", "restart", facts.name_keeper(keeper))
+    run("sync", "--file-system", UNITS)
+
+
+def _install_project(resolved: str, order: Order) -> str:
+    """Return the name of its keeper."""
     cluster = json.loads(Path(resolved).read_bytes())
     name, node, own_id = order.name, cluster["node"]["name"], str(cluster["node"]["id"])
     peers = [str(each["id"]) for each in cluster["nodes"] if each["name"] in order.nodes and each["name"] != node]
@@ -214,12 +245,9 @@ def install(order: Order, resolved: str) -> None:
     if node != order.home and not (order.is_mirrored or os.path.ismount(facts.HOME / name)):
         # A set-up that was given up may have begun here.
         (facts.HOME / name / record.FILE).unlink(missing_ok=True)
-    values = {"name": name, "keeper": keeper, "python": sys.executable, "docker": shutil.which("docker")}
+    values = {"name": name, "python": sys.executable, "docker": shutil.which("docker")}
     durable.write(file, _HEAD + _UNIT.format(**values, start_s=facts.START_S, stop_s=order.stop_s))
-    durable.write(UNITS / facts.name_keeper(keeper), _HEAD + _KEEPER.format(**values))
-    run("systemctl", "enable", facts.name_keeper(keeper))
-    run("systemctl", "restart", facts.name_keeper(keeper))
-    run("sync", "--file-system", UNITS)
+    return keeper
 
 
 def _write_record(name: str, node: str) -> None:
@@ -243,8 +271,7 @@ def _write_record(name: str, node: str) -> None:
 
     (facts.HOME / name).mkdir(0o700, exist_ok=True)
     durable.flush(facts.HOME)
-    if noted := record.change(name, edit, first):
-        duties.write(facts.name_unit(name), noted.duties, has_neighbours=Settings.load(name).has_neighbours())
+    record.change(name, edit, first)
 
 
 def fetch(order: Order) -> None:
@@ -264,13 +291,16 @@ def fetch(order: Order) -> None:
         raise StepError(f"the copy of the image {images.describe(image, wanted[image])} has failed: {why}")
 
 
-def adopt(order: Order) -> None:
-    """Make the unit active, without a change of the running containers."""
-    durable.write(mark := starting.locate_adoption(order.name), "")
+def adopt(orders: Sequence[Order]) -> None:
+    """Make the units active, without a change of the running containers."""
+    marks = [starting.locate_adoption(each.name) for each in orders]
     try:
-        run("systemctl", "start", facts.name_unit(order.name))
+        for mark in marks:
+            durable.write(mark, "")
+        run("systemctl", "start", *(facts.name_unit(each.name) for each in orders))
     finally:
-        mark.unlink(missing_ok=True)
+        for mark in marks:
+            mark.unlink(missing_ok=True)
 
 
 def pause(order: Order) -> None:
@@ -284,54 +314,58 @@ def resume(order: Order) -> None:
         run("systemctl", "enable", "--now", facts.name_unit(order.name))
 
 
-def remove(order: Order) -> None:
-    """Leave a plain project, unless `home` names another node. Then leave no container that starts by itself."""
-    name, folder = order.name, facts.HOME / order.name
-    if not presence.exists(Settings.locate(name)):  # It goes last.
-        return
-    if os.path.ismount(folder):
+def remove(orders: Sequence[Order]) -> None:
+    """Leave plain projects, unless `home` names another node. Then leave no container that starts by itself."""
+    leaving = {each.name: each for each in orders if presence.exists(Settings.locate(each.name))}  # It goes last.
+    for name in (name for name in leaving if os.path.ismount(facts.HOME / name)):
         raise StepError(f"{name} is still on its volume")
-    keeper = facts.name_keeper((settings := Settings.load(name)).keeper_name)
-    if len(Settings.load_all(settings.keeper_name)) == 1:
-        _remove_unit(keeper)
-        boot_guard.release(keeper)
-        _remove_project(order, settings)
-        return
-    run("systemctl", "stop", keeper)
+    known = Settings.load_all()
+    keepers = {facts.name_keeper(each.keeper_name) for each in known if each.name in leaving}
+    staying = keepers & {facts.name_keeper(each.keeper_name) for each in known if each.name not in leaving}
+    _remove_units(sorted(keepers - staying))
     try:
-        _remove_project(order, settings)
+        for keeper in staying:
+            run("systemctl", "stop", keeper)
+        _remove_projects([(leaving[each.name], each) for each in known if each.name in leaving])
     finally:
-        run("systemctl", "start", keeper)
+        for keeper in staying:
+            run("systemctl", "start", keeper)
 
 
-def _remove_project(order: Order, settings: Settings) -> None:
-    name, folder = order.name, facts.HOME / order.name
-    for volume in late_volumes.list_all(name):  # Even a mirror's copy may be the last one.
-        late_volumes.give_back(name, volume)
-    if order.home not in ("", *settings.read_names(settings.node)):
-        leftovers.remove_empty(name, set())
-    elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
-        _restore_policies(found)
-    _remove_unit(facts.name_unit(name))
-    boot_guard.release(facts.name_unit(name))
-    with suppress(*FAILURES):
-        images.keep_only(name, {})
-    run("rm", "-rf", "--one-file-system", "--", folder, *facts.HOME.glob(f"{name}.before-vigil.*"))
-    for each in (checks.locate_report(name), mirrored.locate_mark(name)):
-        each.unlink(missing_ok=True)
-    outlook.Lookout(name, "").forget()
+def _remove_projects(leaving: Sequence[tuple[Order, Settings]]) -> None:
+    for order, settings in leaving:
+        name = order.name
+        for volume in late_volumes.list_all(name):  # Even a mirror's copy may be the last one.
+            late_volumes.give_back(name, volume)
+        if order.home not in ("", *settings.read_names(settings.node)):
+            leftovers.remove_empty(name, set())
+        elif found := record.read_copy(name) if order.home else record.read(name):  # The mirror has ended by now.
+            _restore_policies(found)
+    names = [order.name for order, _ in leaving]
+    _remove_units(list(map(facts.name_unit, names)))
+    for name in names:
+        with suppress(*FAILURES):
+            images.keep_only(name, {})
+        run("rm", "-rf", "--one-file-system", "--", facts.HOME / name, *facts.HOME.glob(f"{name}.before-vigil.*"))
+        for each in (checks.locate_report(name), mirrored.locate_mark(name)):
+            each.unlink(missing_ok=True)
+        outlook.Lookout(name, "").forget()
     run("sync", "--file-system", UNITS)
-    durable.delete(Settings.locate(name))
+    for name in names:
+        durable.delete(Settings.locate(name))
 
 
-def _remove_unit(unit: str) -> None:
-    """Remove a unit. systemd forgets its `ExecStop=` before it stops it."""
-    for file in (UNITS / "multi-user.target.wants" / unit, UNITS / unit):
+def _remove_units(units: Sequence[str]) -> None:
+    """Remove units, with their guards. systemd forgets an `ExecStop=` before it stops the unit."""
+    for file in (folder / unit for unit in units for folder in (UNITS / "multi-user.target.wants", UNITS)):
         durable.delete(file)
-    run("systemctl", "daemon-reload")
-    for verb in ("stop", "reset-failed"):
-        with suppress(StepError):  # systemd no longer knows an inactive one.
-            run("systemctl", verb, unit)
+    if units:
+        run("systemctl", "daemon-reload")
+    for unit in units:
+        for verb in ("stop", "reset-failed"):
+            with suppress(StepError):  # systemd no longer knows an inactive one.
+                run("systemctl", verb, unit)
+        boot_guard.release(unit)
 
 
 def _restore_policies(found: Record) -> None:

@@ -186,7 +186,7 @@ class Compose(_WithSettings, frozen=True):
     order: compose.Order
 
     def to_member(self, node: str) -> Values:
-        return {**self.to_params(), "name": self.order.name}
+        return {**self.to_params(), "name": ", ".join(each.name for each in self.order.parts)}
 
 
 class Fencing(_WithSettings, frozen=True):

@@ -13,8 +13,7 @@ unit, an error gives the plain project back. After a power cut, the record says 
 
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import asdict, dataclass, replace
-from functools import reduce
-from typing import Any
+from typing import Any, Final
 
 from lxml.etree import _Element
 
@@ -47,6 +46,9 @@ from crm.workflows.protect.work import refusal
 from crm.workflows.wizards.recipes import WizardError
 lazy from crm.workflows.protect.compose.request import ComposeRequest
 
+MAX_NAMED: Final = 5
+"""A line about the progress names so many projects."""
+
 
 @dataclass(frozen=True, slots=True)
 class Project:
@@ -74,57 +76,31 @@ class Project:
         if self.is_new:
             yield f"{listed(order.nodes)} get the unit {self.unit}."
 
-    def actions(self) -> Iterator[Action]:
-        home = self.order.home
-        for node in (home, *self.spares):
-            yield self._installing(node)
-        if self.is_new and self.host.running:
-            yield self._step(f"Let {self.unit} stand for the containers on {home}.", home, "adopt")
-        for node in self.spares:
-            yield self._step(f"Copy the images to {node}.", node, "fetch")
-
-    def _step(self, text: str, node: str, step: str) -> Action:
-        def run(run: Run) -> None:
-            run.tell(text)
-            nodes.change(run.target, node, step, self.order)
-
-        return Action(text, run, "")
-
-    def _installing(self, node: str) -> Action:
-        def remove(run: Run) -> None:
-            nodes.change(run.target, node, "remove", Order(self.order.name))
-
-        def owners(cib: _Element) -> list[str]:
-            return [each.get("id", "") for unit, each in units_of(cib).items() if unit == self.unit]
-
-        action = self._step(f"Write the units of {self.order.name} on {node}.", node, "install")
-        return replace(action, undo=remove, owners=owners) if self.is_new else action
-
 
 class _Prepared:
-    """A target whose nodes answer as they will after the actions of a project."""
+    """A target whose nodes answer as they will after the actions of the set-up."""
 
-    def __init__(self, target: Target, project: Project) -> None:
-        self._target, self._project = target, project
+    def __init__(self, target: Target, projects: Sequence[Project]) -> None:
+        self._target, self._new = target, [each for each in projects if each.is_new]
 
     def call(self, method: str, /, **params: Any) -> Any:
-        answer, project = self._target.call(method, **params), self._project
-        if not project.is_new or params.get("step", "inspect") != "inspect":
-            return answer
-        is_home = params.get("node") == project.order.home
-        if method == "folders.inspect" and is_home and project.record_folder in answer["contents"]:
-            answer["contents"][project.record_folder]["exists"] = True
-        if method == "application.inspect" and project.unit in answer["units"]:
-            answer["units"][project.unit] = asdict(self._foresee(answer["units"][project.unit], is_home=is_home))
-        if method == "volume.inspect" and is_home and project.record_folder in answer["folders"]:
-            answer["folders"][project.record_folder] |= {"exists": True, "problem": ""}
+        answer = self._target.call(method, **params)
+        for project in self._new if params.get("step", "inspect") == "inspect" else ():
+            is_home = params.get("node") == project.order.home
+            if method == "folders.inspect" and is_home and project.record_folder in answer["contents"]:
+                answer["contents"][project.record_folder]["exists"] = True
+            if method == "application.inspect" and (now := answer["units"].get(project.unit)):
+                answer["units"][project.unit] = asdict(self._foresee(project, now, is_home=is_home))
+            if method == "volume.inspect" and is_home and project.record_folder in answer["folders"]:
+                answer["folders"][project.record_folder] |= {"exists": True, "problem": ""}
         return answer
 
     def close(self) -> None:
         self._target.close()
 
-    def _foresee(self, now: Mapping[str, Any], *, is_home: bool) -> Unit:
-        project, host = self._project, self._project.host
+    @staticmethod
+    def _foresee(project: Project, now: Mapping[str, Any], *, is_home: bool) -> Unit:
+        host = project.host
         unit = Unit(
             project.unit,
             running=now["running"],
@@ -163,11 +139,41 @@ class SetUp:
         way = f"with {facts.name_keeper(order.keeper)} and TLS on port {order.port}"
         yield f"{listed(first.spares)} fetches missing images from {order.home}, {way}."
 
+    def actions(self) -> Iterator[Action]:
+        home, spares = self.projects[0].order.home, self.projects[0].spares
+        yield from map(self._installing, (home, *spares))
+        if running := [each for each in self.projects if each.is_new and each.host.running]:
+            units = listed([each.unit for each in running], MAX_NAMED)
+            yield _step(f"Let {units} stand for the containers on {home}.", home, "adopt", running)
+        for node in spares:
+            yield _step(f"Copy the images to {node}.", node, "fetch", self.projects)
+
+    def _installing(self, node: str) -> Action:
+        new = {each.unit: Order(each.order.name) for each in self.projects if each.is_new}
+
+        def remove(run: Run) -> None:
+            nodes.change(run.target, node, "remove", list(new.values()))
+
+        def owners(cib: _Element) -> list[str]:
+            return [each.get("id", "") for unit, each in units_of(cib).items() if unit in new]
+
+        names = listed([each.order.name for each in self.projects], MAX_NAMED)
+        action = _step(f"Write the units of {names} on {node}.", node, "install", self.projects)
+        return replace(action, undo=remove, owners=owners) if new else action
+
     def report(self, target: Target, service: str) -> Report:
         where, units = places(find(state_of(target), service)), [each.unit for each in self.projects]
         return Report(
             nodes.describe_containers(target, where[0].node, service, units) if where else (), remaining=self.limits
         )
+
+
+def _step(text: str, node: str, step: str, projects: Sequence[Project]) -> Action:
+    def run(run: Run) -> None:
+        run.tell(text)
+        nodes.change(run.target, node, step, [each.order for each in projects])
+
+    return Action(text, run, "")
 
 
 def _name(project: Project, text: str, projects: Sequence[Project]) -> str:
@@ -189,7 +195,7 @@ def plan(target: Target, configuration: Configuration, wish: ComposeRequest) -> 
         steps=(*made.steps(), *base.steps),
         facts=tuple(f"A volume would lose no flushed write, but {each}" for each in made.lacks),
         questions=(*made.limits, *([mirror.COST] if made.lacks else []), *base.questions),
-        actions=(*(action for each in made.projects for action in each.actions()), *base.actions),
+        actions=(*made.actions(), *base.actions),
         proof=prove,
         risks=(
             *base.risks,
@@ -211,7 +217,7 @@ def _of_private(project: Project, cib: _Element, line: str) -> Iterator[Risk]:
 def _plan_service(target: Target, configuration: Configuration, made: SetUp, wish: ComposeRequest) -> Work:
     order, name = made.projects[0].order, made.members.name
     folders = [folder for each in made.projects for folder in (*each.host.survey.folders, each.record_folder)]
-    stored, prepared = wish.with_folders(folders, order.home), reduce(_Prepared, made.projects, target)
+    stored, prepared = wish.with_folders(folders, order.home), _Prepared(target, made.projects)
     service = replace(wish.service, units=made.members.units, name=name, needs=_without(wish.service.needs, name))
     if not order.is_mirrored:
         return data.plan(prepared, configuration, service, stored)
@@ -274,14 +280,15 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
 def _survey(target: Target, home: str, taken: Sequence[Neighbour], ip: str, followed: Sequence[str]) -> list[Host]:
     """Inspect each project. What one of them only reads may follow with another one."""
     orders = [Order(each.name, each.folder, ip) for each in taken]
-    found = [nodes.inspect(target, home, each) for each in orders]
-    followed = [*followed, *(folder for each in found for folder in each.survey.folders)]
-    return [
-        nodes.inspect(target, home, replace(order, followed=followed))
+    found = dict(zip(orders, nodes.inspect_all(target, home, orders), strict=True))
+    followed = [*followed, *(folder for each in found.values() for folder in each.survey.folders)]
+    again = [
+        order
+        for order, host in found.items()
         if any(is_within(path, each) for path in host.survey.paths for each in followed)
-        else host
-        for order, host in zip(orders, found, strict=True)
     ]
+    answers = nodes.inspect_all(target, home, (replace(each, followed=followed) for each in again))
+    return list((found | dict(zip(again, answers, strict=True))).values())
 
 
 def _choose_keeper(target: Target, home: str, pair: Sequence[str], first: str) -> tuple[str, int]:
@@ -320,19 +327,17 @@ def _refuse_volume(wish: ComposeRequest, name: str, lacks: Sequence[str]) -> Non
 def _check_spare(target: Target, name: str, projects: Sequence[Project], lacks: Sequence[str]) -> None:
     """Raise WizardError if a project cannot follow."""
     order, host, node = projects[0].order, projects[0].host, projects[0].spares[0]
-    problems = []
-    for each in projects:
-        survey = each.host.survey
-        spare = nodes.inspect(
-            target, node, Order(each.order.name, paths=survey.paths, volumes=survey.volumes, networks=survey.networks)
-        )
-        problems += [_name(each, text, projects) for text in (each.host.problem, *survey.problems) if text]
+    needs = ((each.order.name, each.host.survey) for each in projects)
+    asked = [Order(name, paths=each.paths, volumes=each.volumes, networks=each.networks) for name, each in needs]
+    problems, answers = [], nodes.inspect_all(target, node, asked)
+    for each, spare in zip(projects, answers, strict=True):
+        problems += [_name(each, text, projects) for text in (each.host.problem, *each.host.survey.problems) if text]
         problems += _compare(node, spare, order.home, each.host)
-    if not (order.port or spare.problem):
+    if not (order.port or answers[0].problem):
         problems.append(f"no TCP port from {min(facts.PORTS)} to {max(facts.PORTS)} is free on both nodes")
     if order.is_mirrored and not problems:
         folders = [folder for each in projects for folder in each.host.survey.folders]
-        problems += mirror.check_owners(target, folders, order.home, {order.home: host, node: spare})
+        problems += mirror.check_owners(target, folders, order.home, {order.home: host, node: answers[0]})
         problems += (*lacks, mirror.BETTER) if problems and lacks else ()
     if problems:
         limits = (f"also note that {text}" for each in projects for text in each.host.survey.limits)

@@ -69,7 +69,7 @@ def plan(target: Target, configuration: Configuration, service: Service, project
 
     def ordering(step: str, text: str) -> Action:
         order = Order(project, stop_s=facts.START_S)
-        return Action(text, lambda run: nodes.change(run.target, home, step, order), "")
+        return Action(text, lambda run: nodes.change(run.target, home, step, [order]), "")
 
     drop = dropping.plan(target, cib, parts, dropping.Part(primitive, unit, home, own), title)
     actions = (*drop.actions(ordering("pause", f"Stop {project}.")), ordering("resume", f"Start {project} on {home}."))
@@ -84,7 +84,8 @@ def plan(target: Target, configuration: Configuration, service: Service, project
 
 def _inspect(target: Target, home: str, projects: set[str]) -> dict[str, Host]:
     folders = {each.name: each.folder for each in nodes.inspect(target, home, Order(min(projects))).projects}
-    return {each: nodes.inspect(target, home, Order(each, folders.get(each, ""))) for each in sorted(projects)}
+    asked = [Order(each, folders.get(each, "")) for each in sorted(projects)]
+    return dict(zip(sorted(projects), nodes.inspect_all(target, home, asked), strict=True))
 
 
 def _list_obstacles(project: str, home: str, hosts: Mapping[str, Host], followed: Sequence[str]) -> Iterator[str]:

@@ -6,16 +6,18 @@ The spare comes first. The active node restores the policies before it removes t
 the project at a boot.
 """
 
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import replace
 
 from agents.common.foreign_text import command_line
 from agents.runner.systemd.units import unit_name
 from agents.services.compose import facts
-from agents.services.compose.facts import Order
+from agents.services.compose.facts import Host, Order
 from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
 from crm.forecast.review.self_starting import units_of
+from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Action, Report, Run, Work
 from crm.workflows.protect.compose import leaving, nodes
 from crm.workflows.protect.data import release
@@ -35,44 +37,55 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     else:
         is_project = not named and facts.name_unit(name) in before
         work = release.plan(target, configuration, facts.name_unit(name) if is_project else name)
-    for project in filter(None, map(facts.find_project, sorted(before - set(units_of(configuration.root))))):
-        work = _add_project(work, target, configuration, project)
-    return work
+    projects = list(filter(None, map(facts.find_project, sorted(before - set(units_of(configuration.root))))))
+    return _add_projects(work, target, configuration, projects) if projects else work
 
 
-def _add_project(work: Work, target: Target, configuration: Configuration, project: str) -> Work:
-    members, unit = (
-        [each for each in state_in(configuration.base).nodes if not each.is_remote],
-        facts.name_unit(project),
-    )
-    hosts = {each.name: nodes.inspect(target, each.name, Order(project)) for each in members if each.online}
-    home = next((node for node, each in hosts.items() if each.has_record or each.running), "")
-    if not any(each.port for each in hosts.values()) and not home:
+def _add_projects(work: Work, target: Target, configuration: Configuration, projects: Sequence[str]) -> Work:
+    members = [each for each in state_in(configuration.base).nodes if not each.is_remote]
+    answers = {each.name: nodes.inspect_all(target, each.name, map(Order, projects)) for each in members if each.online}
+    orders, keepers = _list_installed(projects, answers)
+    if not orders:
         return work
-
-    keeper = next((each.keeper for each in hosts.values() if each.keeper), project)
+    units, homes = tuple(facts.name_unit(each.name) for each in orders), {each.home for each in orders}
 
     def removing(node: str) -> Action:
-        order = Order(project, home=home)
-        text = f"Remove the units of {project} from {node}."
-        return Action(text, lambda run: nodes.change(run.target, node, "remove", order), "")
+        text = f"Remove the units of {listed([each.name for each in orders])} from {node}."
+        return Action(text, lambda run: nodes.change(run.target, node, "remove", orders), "")
 
     def prove(run: Run) -> Report:
         found = work.proof(run) if work.proof else Report(())
-        runs = bool(home) and nodes.inspect(run.target, home, Order(project)).running
-        state = (
-            f"runs on {home}, with its restart policies" if runs else "is stopped. To start it:  docker compose up -d"
-        )
-        disable = command_line(("systemctl", "disable", "--now", facts.name_keeper(keeper)))
+        disable = command_line(("systemctl", "disable", "--now", *sorted(keepers)))
         left = (
             f"{each.name} is offline. If it has the project, there:  {disable}" for each in members if not each.online
         )
-        done = (
-            f"The project {project} {state}{'.' * runs}",
-            *(each for each in found.done if not each.startswith(unit)),
-        )
+        done = (*_describe(run.target, orders), *(each for each in found.done if not each.startswith(units)))
         return replace(found, done=done, remaining=(*found.remaining, *left))
 
-    step = f"{unit} is then removed, and the containers get their restart policies back."
-    actions = map(removing, sorted(hosts, key=lambda node: node == home))
-    return replace(work, steps=(*work.steps, step), actions=(*work.actions, *actions), proof=prove)
+    steps = (f"{each} is then removed, and the containers get their restart policies back." for each in units)
+    actions = map(removing, sorted(answers, key=homes.__contains__))
+    return replace(work, steps=(*work.steps, *steps), actions=(*work.actions, *actions), proof=prove)
+
+
+def _list_installed(projects: Sequence[str], answers: Mapping[str, Sequence[Host]]) -> tuple[list[Order], set[str]]:
+    """Return an order for each project of which a node still has something, and the units of their keepers."""
+    orders, keepers = [], set()
+    for place, project in enumerate(projects):
+        hosts = {node: each[place] for node, each in answers.items()}
+        home = next((node for node, each in hosts.items() if each.has_record or each.running), "")
+        if home or any(each.port for each in hosts.values()):
+            orders.append(Order(project, home=home))
+            keepers.add(facts.name_keeper(next((each.keeper for each in hosts.values() if each.keeper), project)))
+    return orders, keepers
+
+
+def _describe(target: Target, orders: Sequence[Order]) -> Iterator[str]:
+    running = set()
+    for home in {each.home for each in orders} - {""}:
+        found = nodes.inspect_all(target, home, (Order(each.name) for each in orders if each.home == home))
+        running |= {each.name for each in found if each.running}
+    for each in orders:
+        if each.name in running:
+            yield f"The project {each.name} runs on {each.home}, with its restart policies."
+        else:
+            yield f"The project {each.name} is stopped. To start it:  docker compose up -d"

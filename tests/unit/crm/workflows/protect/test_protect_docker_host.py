@@ -31,7 +31,8 @@ class Cluster(model.Cluster):
 
     def read(self, method, params):
         if method == "compose.inspect":
-            return asdict(self.inspect(params["node"], Order.of(params["order"])))
+            first, *more = (asdict(self.inspect(params["node"], each)) for each in Order.of(params["order"]).parts)
+            return {**first, "more": more}
         if params.get("step") == "measure":
             return asdict(Gauge(free_bytes=900 * MIB))
         if method == "application.inspect":
@@ -61,7 +62,7 @@ class Cluster(model.Cluster):
         node, step = params.get("node"), params.get("step")
         self.steps.append(step)
         if method == "compose.prepare":
-            own = {(node, Order.of(params["order"]).name)}
+            own = {(node, each.name) for each in Order.of(params["order"]).parts}
             self.installed = self.installed - own if step == "remove" else self.installed | own
         if step == "put_back_some":
             assert "/srv/wiki" not in self.folders and node == "n2"
@@ -102,6 +103,13 @@ def test_a_project_that_shares_a_written_folder_cannot_leave(monkeypatch, capsys
     cluster.changes.clear()
     assert crm(LEAVE) and not cluster.changes
     assert "shop writes /srv/photos, too" in capsys.readouterr().err
+
+
+def test_thirty_projects_are_one_installation_on_each_node(monkeypatch):
+    cluster = Cluster(monkeypatch, *(names := [f"p{count:02}" for count in range(30)]))
+    assert crm("--force protect --compose /srv --name shop") == 0
+    cluster.assert_has(*names)
+    assert [cluster.steps.count(each) for each in ("install", "adopt", "fetch")] == [2, 1, 1]
 
 
 def test_the_peer_of_a_renamed_node_has_to_learn_its_name(monkeypatch):
