@@ -74,7 +74,9 @@ class Invocation:
         options += [word for each in profiles for word in ("--profile", each)]
         options += [word for each in (*self.files, *more) for word in ("--file", each)]
         options += [word for each in self.env_files for word in ("--env-file", each)]
-        return run_compose(*options, *words, folder=self.folder, home=self.home, text=text, limit_s=limit_s, given=given)
+        return run_compose(
+            *options, *words, folder=self.folder, home=self.home, text=text, limit_s=limit_s, given=given
+        )
 
     def resolve(self, used: Collection[str]) -> Json:
         """Return the project with all profiles, or at least with the services that are used. Raise StepError."""
@@ -87,7 +89,12 @@ class Invocation:
 
 
 def run_compose(
-    *words: str, folder: str = "/", home: str = ROOTS_HOME, text: str = "", limit_s: float = ANSWER_S, given: Mapping[str, str] = frozendict()
+    *words: str,
+    folder: str = "/",
+    home: str = ROOTS_HOME,
+    text: str = "",
+    limit_s: float = ANSWER_S,
+    given: Mapping[str, str] = frozendict(),
 ) -> str:
     # The set-up and each start have to resolve the files alike, so `given` has only settings of Compose itself.
     variables = {"PATH": os.environ.get("PATH", os.defpath), "HOME": home, "PWD": folder, **given}

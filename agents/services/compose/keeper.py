@@ -27,7 +27,18 @@ from agents.common.process import imports, pulse
 from agents.runner.containers import boot_guard
 from agents.runner.containers.container_names import COMPOSE, DOCKER, Named
 from agents.runner.host import StepError
-from agents.services.compose import checks, docker, facts, images, independence, late_volumes, leftovers, outlook, outsiders, record
+from agents.services.compose import (
+    checks,
+    docker,
+    facts,
+    images,
+    independence,
+    late_volumes,
+    leftovers,
+    outlook,
+    outsiders,
+    record,
+)
 from agents.services.compose.facts import Neighbour
 from agents.services.compose.images import FAILURES, Exchange, Settings
 from agents.services.compose.project import Json

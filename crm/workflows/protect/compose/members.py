@@ -58,7 +58,13 @@ def list_projects(service: Service) -> list[str]:
     return list(filter(None, map(facts.find_project, service.units)))
 
 
-def choose(cib: _Element, wish: ProtectRequest, asked: Sequence[Neighbour], everyone: Sequence[Neighbour], elsewhere: Sequence[Neighbour] = ()) -> Members:
+def choose(
+    cib: _Element,
+    wish: ProtectRequest,
+    asked: Sequence[Neighbour],
+    everyone: Sequence[Neighbour],
+    elsewhere: Sequence[Neighbour] = (),
+) -> Members:
     """`elsewhere`: the projects of the other nodes. Raise WizardError if the projects cannot be one service."""
     known = services(cib)
     owners = {project: each for each in known for project in list_projects(each)}

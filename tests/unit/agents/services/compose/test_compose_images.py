@@ -317,7 +317,7 @@ def test_a_spare_lets_the_cluster_probe_for_each_new_second_copy(engine, monkeyp
         calls.append((method, params.get("resource"), params.get("node")))
         return {"xml": '<primitive id="unit"/>'}
 
-    monkeypatch.setattr("agents.services.compose.keeper.Client", lambda _: SimpleNamespace(call=call, close=list))
+    monkeypatch.setattr(Settings, "connect", lambda _: SimpleNamespace(call=call, close=list))
     keeper, counts = Keeper(HERE, Peer(engine, 1, wanted={image_id(1): "shop"})), []
     for now_s, is_new in enumerate((False, True, False, True)):
         if is_new:

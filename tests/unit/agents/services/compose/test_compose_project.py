@@ -2,6 +2,7 @@
 
 import pytest
 
+from agents.runner.containers.duties import Duty
 from agents.services.compose import neighbours, project
 from agents.services.compose.facts import Order, find_project, name_unit
 from agents.services.compose.project import Kind, Site
@@ -112,10 +113,10 @@ def test_only_what_a_port_depends_on_is_needed_and_gets_a_policy_if_it_has_none(
         "mail": {"restart": "on-failure:3"},
     }
     assert project.read_duties({"services": services}, list(services)) == {
-        "web": ("always", 0, True),
-        "db": ("always", 0, True),
-        "migrate": ("on-failure", 0, True),
-        "mail": ("on-failure", 3, False),
+        "web": Duty("always", 0, True),
+        "db": Duty("always", 0, True),
+        "migrate": Duty("on-failure", 0, True),
+        "mail": Duty("on-failure", 3, False),
     }
 
 

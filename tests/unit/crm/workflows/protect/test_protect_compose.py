@@ -134,7 +134,11 @@ def choose(asked, name="", elsewhere=(), **present):
     )
     cib = etree.fromstring(f"<cib><configuration><resources>{groups}</resources></configuration></cib>")
     return members.choose(
-        cib, ProtectRequest(("compose",), name=name), [each for each in HOST if each.name in asked.split()], HOST, elsewhere
+        cib,
+        ProtectRequest(("compose",), name=name),
+        [each for each in HOST if each.name in asked.split()],
+        HOST,
+        elsewhere,
     )
 
 
