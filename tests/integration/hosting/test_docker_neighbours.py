@@ -38,7 +38,7 @@ def await_spare(hosts: DockerHosts) -> None:
 
 def type_remedy(hosts: DockerHosts, node: str, project: str) -> None:
     hosts.until(node, f"crm status | grep 'the project {project} shares a network'")
-    said = " ".join(hosts.sh(node, "crm health", None).split())
+    said = " ".join(hosts.sh(node, "crm cluster health", None).split())
     found = re.search(rf"add it to the service: (crm .*?--compose /srv/{project})", said)
     assert found, said
     hosts.sh(node, found[1].replace("crm protect", "crm --force protect"))
