@@ -32,8 +32,8 @@ _EXIT_CODES: Final = {
 AT_ONCE: Final = 40
 """The descriptions of so many containers fit into the output of one program."""
 TRIAL_S: Final = 30
-_INIT: Final = "/sbin/docker-init"
-"""`--init` mounts this static program into a container, so it runs in any image."""
+_LOADERS: Final = "lib*/ld-*.so*"
+"""The machine's dynamic loader needs no library, so it runs in any image. Without arguments, it ends at once."""
 
 
 class EngineError(Exception):
@@ -197,10 +197,11 @@ class Engines:
         The trial has nothing else of the model. So a refusal is the fault of this node, and not of the application.
         """
         ports = [f"--publish={f'[{ip}]' if ':' in ip else ip}:{port}:{port}" for ip, port in model.ports]
-        options = ["--rm", "--init", "--pull=never", "--user=0", f"--label={COMPOSE}.oneoff=True", *ports]
-        options += [f"--network={model.network if ports else 'none'}", f"--entrypoint={_INIT}"]
+        loader = max(Path("/").glob(_LOADERS), default="/bin/true")
+        options = ["--rm", "--detach", "--pull=never", "--user=0", f"--label={COMPOSE}.oneoff=True", *ports]
+        options += [f"--mount=type=bind,source={loader},target=/vigil-trial,readonly", "--entrypoint=/vigil-trial"]
         try:
-            await self._call(DOCKER, "run", *options, model.image, "--version")
+            await self._call(DOCKER, "run", *options, f"--network={model.network if ports else 'none'}", model.image)
         except EngineSilent:
             return ""
         except EngineError as error:
