@@ -44,6 +44,11 @@ def among(settings: Settings, notes: Notes, root: Path = Path("/")) -> list[str]
     return sorted(found)
 
 
+def is_of_a_script(path: str, root: Path = Path("/")) -> bool:
+    """Return whether a file was last written while dpkg configured a package."""
+    return _was_written_in(path, list(_configurations(root)))
+
+
 def _configurations(root: Path) -> Iterator[tuple[float, float]]:
     """Yield when each run of a package's script began and ended. dpkg logs whole seconds of the local time."""
     for file in root.glob("var/log/dpkg.log*"):

@@ -21,6 +21,7 @@ from agents.checks.assignments import in_order
 from agents.checks.gateways import addresses_in
 from agents.checks.node_comparison import ABSENT, LISTED, is_listed
 from agents.checks.notes import Notes
+from agents.checks.own_names import Identity
 
 MAX_FILES: Final = 500
 MAX_NAMED: Final = 500
@@ -70,23 +71,35 @@ class Settings:
     gateways: set[str] = field(default_factory=set)
     """The local sockets and ports at which a web server has its scripts run."""
     unordered: dict[str, str] = field(default_factory=dict)
-    """For each file whose order means nothing, a digest of its sorted lines."""
+    """A digest of each file without an order that means nothing, and without the words of `identity`."""
+    origins: dict[str, set[str]] = field(default_factory=dict)
+    """The files that name each path. Its folder has a slash at the end, and "" stands for the unit or its package."""
+    identity: Identity = field(default_factory=Identity)
+    """Files that differ only in the name and the addresses of their machines count as equal."""
     _read: set[str] = field(default_factory=set)
 
-    def add(self, paths: Iterable[str]) -> Settings:
+    def add(self, paths: Iterable[str], origin: str = "") -> Settings:
         """Add files and folders. A missing one counts, because another node may have it."""
         for path in map(os.path.normpath, paths):
             if not _OF_THE_NODE.fullmatch(path):
-                self._add(path, 0)
+                self._add(path, 0, origin)
                 is_missing = not os.path.lexists(path) or _has_only_own_files(path)
                 if is_missing and not path.startswith(tuple(f"{each}/" for each in self.folders)):
                     self.folders.append(path)
         return self
 
-    def mention(self, line: str) -> None:
+    def add_files(self, paths: Iterable[str], origin: str) -> None:
+        """Add some files, without those that they include or name."""
+        for path in paths:
+            self.origins.setdefault(path, set()).add(origin)
+            self._file(path)
+
+    def mention(self, line: str, origin: str = "") -> None:
         """Note the paths in a line of settings, or in a command line."""
         for found in _PATH.finditer(line):
             path = os.path.normpath(found[0])
+            if len(self.origins) < MAX_FILES + 2 * MAX_NAMED:
+                self.origins.setdefault(path, set()).add(origin)
             if _ABOUT_LOGS.search(line, max(0, found.start() - 40), found.start()):
                 self.logs.add(path)
             elif len(self.named) < MAX_NAMED and "*" not in path and not _OF_THE_NODE.fullmatch(path):
@@ -118,13 +131,15 @@ class Settings:
             marks[path] = digest if digest == old else f"{digest} {old} {(total - old_total) % _SUMS:x}"
         return marks, since_s
 
-    def _add(self, path: str, depth: int) -> None:
+    def _add(self, path: str, depth: int, origin: str) -> None:
+        self.origins.setdefault(path, set()).add(origin)
         if path in self._read or depth > MAX_DEPTH:
             return
         self._read.add(path)
         if not os.path.isdir(path) or _has_only_own_files(path):
             self.gateways |= addresses_in(text := self._file(path))
-            if lines := in_order(path, text):
+            neutral = self.identity.neutral(text)
+            if lines := in_order(path, neutral) or (neutral if neutral != text else ""):
                 self.unordered[path] = digest_of(lines.encode(errors="surrogateescape"))
             for line in text.splitlines():
                 self._follow(path, line.strip(), depth)
@@ -132,7 +147,7 @@ class Settings:
             self._read.add(real)
             self.watched.add(path)
             for name in _names(path):
-                self._add(f"{path}/{name}", depth + 1)
+                self._add(f"{path}/{name}", depth + 1, f"{path}/")
             if len(self.files) < MAX_FILES:
                 self.folders = [*(each for each in self.folders if not each.startswith(f"{path}/")), path]
 
@@ -147,16 +162,16 @@ class Settings:
                 self.patterns.append(pattern)
             for each in sorted(glob.glob(pattern))[:MAX_FILES]:
                 if not (_OF_THE_NODE.fullmatch(each) or each.startswith(_NO_SETTINGS) or _UNUSED.search(each)):
-                    self._add(each, depth + 1)
+                    self._add(each, depth + 1, path)
         if "/" in line:
-            self.mention(line)
+            self.mention(line, path)
 
     def _file(self, path: str) -> str:
         """Describe a file, and return its text if it has settings."""
         if len(self.files) >= MAX_FILES or os.path.realpath(path).startswith(_NO_SETTINGS):
             return ""
         self.watched.add(path)
-        if (content := _content(path)) is None:
+        if (content := content_of(path)) is None:
             self.files[path] = ABSENT, 0
             return ""
         if b"\0" in content and path.endswith((".db", ".lmdb", ".cdb")) and os.path.exists(path.rpartition(".")[0]):
@@ -188,7 +203,7 @@ def _has_only_own_files(path: str) -> bool:
     return bool(names) and all(re.search(OWN_COPY, each) for each in names)
 
 
-def _content(path: str) -> bytes | None:
+def content_of(path: str) -> bytes | None:
     """Return None for what is no readable file. Opening a pipe or a device could block, or have effects."""
     try:
         if not stat.S_ISREG((found := os.stat(path)).st_mode):

@@ -29,6 +29,8 @@ from agents.common.linux import durable, presence
 START: Final = "zzz-guard.from-vigil.conf"
 """An empty condition in a later drop-in would cancel it. Nodes compare no file with `.from-vigil` in its name."""
 DATA: Final = "vigil-data.conf"
+PREPARING: Final = "zzy-preparing.from-vigil.conf"
+"""A unit has it until its installation has ended (`agents.services.provisioning.holding`)."""
 _PERMITS: Final = "vigil-allows-the-start-here"
 _HEAD: Final = f"""\
 # Written by Vigil: this unit starts only on the node where the cluster runs it. crm unprotect removes this file.

@@ -94,7 +94,7 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     observer = check.given.get("observer", {})
     noted = ledger.of_units(observer.get("ledger", ""), [check.given["unit"]])
     state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
-    application.settings.add(state.linked_settings())
+    state.complete_settings(check.given.get("read", ()))
     result = config_test.judged(check, notes, application.settings, application.test, comes_later)
     application.hand_over_pid_file()
     result = _with_replaced(result, application)

@@ -22,7 +22,7 @@ from agents.services.units import cron_jobs, inspection, neighbours
 from agents.services.units.facts import CRON_FILE, CRON_PREFIX, Belongings, Place, Unit, is_cron_unit
 from agents.services.units.inspection import Properties
 from agents.services.units.rights import FIRST_PERSON, account_of, has_person, name_of
-from agents.services.units.settings import UnitSettings, hosted
+from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import MAX_PLACES, State
 from agents.services.units.writes import ledger
 from agents.services.units.writes.places import OF_MANY
@@ -49,7 +49,7 @@ def belongings(name: str, followed: Sequence[str], foreign: Sequence[str] = (), 
     application = UnitSettings(unit, family, Notes(), lambda path: is_in(path, followed))
     written = ledger.of_units(writes, (name, unit.name))
     state, unit = State(application, followed, map(unescape_path, foreign), written), inspection.with_udp(unit)
-    application.settings.add(state.linked_settings())
+    state.complete_settings()
     places = state.places()
     users = _own_users(application, state)
     places += islice(state.owned(sorted(users), [each.path for each in places]), MAX_PLACES)
@@ -87,7 +87,7 @@ def _own_users(application: UnitSettings, state: State) -> set[str]:
 def _own_folders(
     application: UnitSettings, state: State, places: Sequence[Place], followed: Sequence[str]
 ) -> list[str]:
-    own = [*(each.path for each in places), *hosted(application.settings), *application.made("StateDirectory")]
+    own = [*(each.path for each in places), *application.hosted_folders, *application.made("StateDirectory")]
     own += [each for each in (application.folder,) if each.count("/") > 1]
     own += [
         each
@@ -225,8 +225,9 @@ def _cron_jobs(application: UnitSettings, signs: _Signs) -> Iterator[_Jobs]:
     runs = _does_cron_run()
     # A web server hosts the application of another package, which names its folder and its jobs after itself.
     names = {application.stem, *(each.split("/")[3] for each in signs.folders if each.startswith("/var/lib/"))}
+    packaged = {file for each in (application.package, *application.hosted) for file in each.cron_jobs}
     for unit, file, place in _cron_files():
-        is_named = file in application.package.cron_jobs or os.path.basename(file) in names
+        is_named = file in packaged or os.path.basename(file) in names
         jobs = _jobs_in(file, place)
         own = [job for user, job in jobs if is_named or signs.fit_job(user, job)]
         if not all(map(_GUARDED.search, own)):

@@ -38,18 +38,22 @@ def cancel(order: Order) -> None:
 def take(order: Order) -> None:
     for name in reversed(order.units):
         unit = unit_properties.show(name)
-        if inspection.is_enabled(unit):
-            is_runtime = unit["UnitFileState"].endswith("runtime")
-            # Other units may know it only by an alias, as syslog.socket knows rsyslog.
-            _disable(name, runtime=is_runtime, kept=aliases(unit))
-            if aliases(unit) and inspection.is_enabled(unit_properties.show(name)):
-                _disable(name, runtime=is_runtime)
+        disable(name, unit)
         if inspection.is_running(unit) and name in order.stop:
             _operate(AgentId("systemd", "", name), "stop", name)
         elif inspection.is_running(unit) and SystemdConvention(AgentPaths.from_environment(), {}).adopt(name):
             run("systemctl", "daemon-reload")
         containers.disarm(unit)
     run("sync", "--file-system", _UNIT_FILES)  # After a power cut, systemd must not start a second copy.
+
+
+def disable(name: str, unit: inspection.Properties) -> None:
+    if inspection.is_enabled(unit):
+        is_runtime = unit["UnitFileState"].endswith("runtime")
+        # Other units may know it only by an alias, as syslog.socket knows rsyslog.
+        _disable(name, runtime=is_runtime, kept=aliases(unit))
+        if aliases(unit) and inspection.is_enabled(unit_properties.show(name)):
+            _disable(name, runtime=is_runtime)
 
 
 def take_cron(order: Order) -> None:

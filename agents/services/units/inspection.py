@@ -66,7 +66,7 @@ def with_family(name: str) -> tuple[Unit, list[Properties]]:
     if (state := unit.get("LoadState")) != "loaded":
         return Unit(name, running=is_running(unit), obstacles=[_not_loaded(name, state)]), []
     triggers = {each: show(each) for each in unit.get("TriggeredBy", "").split()}
-    of_cluster = (*DROP_INS, WANTS, guard.START)
+    of_cluster = (*DROP_INS, WANTS, guard.START, guard.PREPARING)
     drop_ins = [each for each in unit.get("DropInPaths", "").split() if Path(each).name not in of_cluster]
     start_s, stop_s = limits_s(unit)
     shown = unit_parts.gathered(name, unit, show)
@@ -145,6 +145,9 @@ def obstacles(name: str, unit: Properties) -> Iterator[HostProblem]:
     if awaits_restart(unit) and not rests(unit):
         cause = f"{name} has failed, and systemd is restarting it"
         yield HostProblem(Unmet.NOT_NOW, cause, "repair or stop it", command_line(("systemctl", "status", unit["Id"])))
+    if guard.PREPARING in unit.get("DropInPaths", ""):
+        cause, again = f"the installation of {name} has not ended", command_line(("crm", "protect", name))
+        yield HostProblem(Unmet.SOFTWARE_MISSING, cause, "to finish it", again, item="preparing")
     yield from _missing(name, unit)
 
 

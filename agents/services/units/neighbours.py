@@ -30,6 +30,7 @@ _COMMON: Final = re.compile(r"/?|.*/s?bin|/usr/lib(exec)?|/etc(/default|/sysconf
 def bound_to(application: UnitSettings) -> set[str]:
     """Return the units that surely belong to an application."""
     near = {*application.package.units, *parts.named(application.family[0], "ConsistsOf", "BoundBy")}
+    near |= {unit for each in application.hosted for unit in each.units}
     return near | {f"{each}.service" for each in application.row.companions.split()}
 
 

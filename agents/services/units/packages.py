@@ -3,13 +3,14 @@
 import os
 import re
 import shutil
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Iterable, Sequence
 from typing import Final, NamedTuple
 
 from agents.checks.notes import Notes
+from agents.checks.settings import digest_of
 from agents.common.process import programs
 
-_DATABASES: Final = (
+DATABASES: Final = (
     "/var/lib/dpkg/status",
     "/var/lib/rpm/rpmdb.sqlite",
     "/var/lib/rpm/Packages",
@@ -38,14 +39,39 @@ class Package(NamedTuple):
     shipped: Sequence[str] = ()
     units: Sequence[str] = ()
     cron_jobs: Sequence[str] = ()
+    version: str = ""
 
 
 def of_unit(file: str, notes: Notes) -> Package:
     """Return the package of a unit file or an init script. A copy in /etc/systemd counts as the original."""
     name = os.path.basename(file)
     paths = [file, f"/lib/systemd/system/{name}", f"/usr/lib/systemd/system/{name}"]
-    key = ascii((file, [os.stat(each).st_mtime_ns for each in _DATABASES if os.path.exists(each)]))
-    return Package(*notes.cached("package", key, lambda: _find([each for each in paths if os.path.isfile(each)])))
+    found = notes.cached("package", _key(file), lambda: _find([each for each in paths if os.path.isfile(each)]))
+    return Package(*found)
+
+
+def of_paths(paths: Collection[str], notes: Notes, topic: str) -> list[Package]:
+    """Return the packages that have some real paths for themselves. `topic` names the answer in the notes."""
+
+    def find() -> list[Package]:
+        owned = _sole_owners(sorted(paths)) if paths else {}
+        found = (_find([path]) for path in {owner: path for path, owner in owned.items()}.values())
+        return list({each.name: each for each in found if each.name}.values())
+
+    return [Package(*each) for each in notes.cached(topic, _key(sorted(paths)), find)]
+
+
+def _key(asked: object) -> str:
+    versions = [os.stat(each).st_mtime_ns for each in DATABASES if os.path.exists(each)]
+    return digest_of(ascii((asked, versions)).encode())
+
+
+def _sole_owners(paths: Sequence[str]) -> dict[str, str]:
+    rows = (re.fullmatch(r"([\w.+:-]+): (/.*)", line) for line in _lines("dpkg-query", "--search", "--", *paths))
+    if (found := {each[2]: each[1] for each in rows if each}) or not any(map(os.path.exists, DATABASES[1:])):
+        return found
+    owners = {path: _lines("rpm", "--query", "--queryformat", "%{NAME}\n", "--file", path) for path in paths}
+    return {path: names[0] for path, names in owners.items() if len(names) == 1 and " " not in names[0]}
 
 
 def sorted_out(name: str, files: Iterable[str]) -> Package:
@@ -71,36 +97,34 @@ def sorted_out(name: str, files: Iterable[str]) -> Package:
 
 def _find(paths: Sequence[str]) -> Package:
     for ask in (_by_dpkg, _by_rpm) if paths else ():
-        name, files = ask(paths)
+        name, version, files = ask(paths)
         if name and name != "systemd":  # Its source has half of the system.
-            return sorted_out(name, files)
+            return sorted_out(name, files)._replace(version=version)
     return Package()
 
 
-def _by_dpkg(paths: Sequence[str]) -> tuple[str, list[str]]:
+def _by_dpkg(paths: Sequence[str]) -> tuple[str, str, list[str]]:
     owners = (re.match(r"([\w.+-]+)[\w:]*[:,] ", line) for line in _lines("dpkg-query", "--search", "--", *paths))
     if not (owner := next((each[1] for each in owners if each), "")):
-        return "", []
-    rows = [
-        line.split()
-        for line in _lines("dpkg-query", "--show", "-f", "${Package} ${source:Package} ${binary:Package}\n")
-    ]
-    source = next((row[1] for row in rows if row[0] == owner), owner)
-    return source, _lines("dpkg-query", "--listfiles", "--", *(row[2] for row in rows if row[1] == source))
+        return "", "", []
+    shown = _lines("dpkg-query", "--show", "-f", "${Package} ${source:Package} ${binary:Package} ${Version}\n")
+    rows = [line.split() for line in shown]
+    source, version = next(((row[1], "".join(row[3:])) for row in rows if row[0] == owner), (owner, ""))
+    return source, version, _lines("dpkg-query", "--listfiles", "--", *(row[2] for row in rows if row[1] == source))
 
 
-def _by_rpm(paths: Sequence[str]) -> tuple[str, list[str]]:
-    if not any(map(os.path.exists, _DATABASES[1:])):  # A query would create the database.
-        return "", []
+def _by_rpm(paths: Sequence[str]) -> tuple[str, str, list[str]]:
+    if not any(map(os.path.exists, DATABASES[1:])):  # A query would create the database.
+        return "", "", []
     sources = _lines("rpm", "--query", "--queryformat", "%{SOURCERPM}\n", "--file", *paths)
     if not (source := next((each for each in sources if each.endswith(".rpm") and " " not in each), "")):
-        return "", []
+        return "", "", []
     rows = (
         line.partition(" ") for line in _lines("rpm", "--query", "--all", "--queryformat", "%{NAME} %{SOURCERPM}\n")
     )
-    return source.rsplit("-", 2)[0], _lines(
-        "rpm", "--query", "--list", *(name for name, _, own in rows if own == source)
-    )
+    name, *version = source.removesuffix(".rpm").rpartition(".")[0].rsplit("-", 2)
+    files = _lines("rpm", "--query", "--list", *(each for each, _, own in rows if own == source))
+    return name, "-".join(version), files
 
 
 def _lines(*words: str) -> list[str]:

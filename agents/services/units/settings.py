@@ -1,5 +1,6 @@
 """Finds the settings of a unit and their test, from the unit, its package and the table of programs."""
 
+import glob
 import os
 import re
 import shlex
@@ -9,10 +10,11 @@ from functools import cached_property
 from itertools import groupby, zip_longest
 from typing import Final, NamedTuple
 
-from agents.checks.check import SETTINGS
+from agents.checks.check import SCRIPTS, SETTINGS
 from agents.checks.config_test import SEARCHED, Test
 from agents.checks.notes import Notes
-from agents.checks.settings import Settings
+from agents.checks.own_names import Identity
+from agents.checks.settings import Settings, content_of
 from agents.common.foreign_text import command_line
 from agents.common.linux import selinux
 from agents.common.secrecy import without_values
@@ -21,7 +23,15 @@ from agents.runner.systemd.parts import commands, is_interpreter
 from agents.services.units import known_programs, packages
 from agents.services.units.facts import Unit
 from agents.services.units.inspection import Properties
+from agents.services.units.trust import chosen_by_root, is_of_the_node
+from agents.services.units.writes.places import OF_MANY
 
+MAX_SCRIPTS: Final = 50
+_PACKAGED: Final = re.compile(r"/(usr/(?!local/)|s?bin/|lib)")
+_IN_ETC: Final = re.compile(rb"(?<![\w/.])/etc/[\w./@+-]*\w")
+_OF_A_PACKAGE: Final = re.compile(
+    r"/(usr/share|var/lib)/(?!(ca-certificates|dict|dns|doc|fonts|man|misc|zoneinfo)\b)[^/]+"
+)
 _LOCAL_UNITS: Final = "/etc/systemd/system"
 _BY_NAME: Final = ("/etc/{}", "/etc/{}.conf", "/etc/default/{}", "/etc/sysconfig/{}")
 """A package may write these in its scripts, and then does not list them."""
@@ -49,6 +59,8 @@ class UnitSettings:
         self._start_words = next(self._commands("ExecStart"), [_Word("", "")])
         self._start = [each.value for each in self._start_words]
         self._program = os.path.basename(self._start[0])
+        self._hosted: list[str] = []
+        self._guests: list[packages.Package] = []
         self.row = known_programs.row_of((self._program, self.stem))
 
     @cached_property
@@ -70,7 +82,7 @@ class UnitSettings:
 
     @cached_property
     def settings(self) -> Settings:
-        found = Settings(self.follows)
+        found = Settings(self.follows, identity=Identity.read(f"{self.unit.name} {self.package.name}"))
         named = (path for path in self.unit.files if path.startswith("/etc/") or path in self._environment_files)
         by_name = (form.format(name) for name in self._names for form in _BY_NAME)
         usual = (
@@ -87,7 +99,42 @@ class UnitSettings:
             words = [each.value for each in command]
             found.add(_given_settings(words, self.folder))
             found.mention(shlex.join(words[1:]))
-        return found.add(f"/etc/{os.path.basename(each)}" for each in hosted(found))
+        for script, path in self._named_by_scripts():
+            found.origins.setdefault(script, set()).add("")
+            found.add([path], script)
+        self._hosted, guests = _guests(found, self.package, self.notes)
+        by_name = (f"/etc/{os.path.basename(each)}" for each in self._hosted if each.startswith("/usr/share/"))
+        self._guests = packages.of_paths(self._hosted, self.notes, "hosted")
+        return found.add((*by_name, *(path for each in (*self._guests, *guests) for path in each.settings)))
+
+    @property
+    def hosted(self) -> list[packages.Package]:
+        """The packaged applications that a server runs, such as WordPress."""
+        return [each for each in self._guests if each.name != self.package.name] if self.settings else []
+
+    @property
+    def hosted_folders(self) -> list[str]:
+        """The folders with their code."""
+        return [each for each in self._hosted if each.startswith("/usr/share/")] if self.settings else []
+
+    @cached_property
+    def versions(self) -> dict[str, str]:
+        """The version of each package that has the application itself."""
+        is_own = not (self.package.name or self.unit.wrapper or is_interpreter(self._program))
+        program = os.path.realpath(self._start[0]) if is_own and self._start[0].startswith("/usr/") else ""
+        own = packages.of_paths([program] if program else [], self.notes, "program")
+        return {each.name: each.version for each in (self.package, *own, *self.hosted) if each.version}
+
+    def _named_by_scripts(self) -> Iterator[tuple[str, str]]:
+        """Yield each script of the application's own folder with the paths in /etc that it names."""
+        own = (each for each in self.unit.files if each.endswith(SCRIPTS) and not _PACKAGED.match(each))
+        for first in map(os.path.realpath, own):
+            folder, ending = os.path.dirname(first), os.path.splitext(first)[1]
+            is_shared = OF_MANY.fullmatch(folder) or folder.endswith("bin")
+            beside = [] if is_shared else sorted(glob.glob(f"{glob.escape(folder)}/*{ending}"))[:MAX_SCRIPTS]
+            for script in dict.fromkeys((first, *beside)):
+                named = map(os.path.normpath, map(os.fsdecode, _IN_ETC.findall(content_of(script) or b"")))
+                yield from ((script, each) for each in named if os.path.exists(each) and not is_of_the_node(each))
 
     @property
     def folder(self) -> str:
@@ -171,10 +218,15 @@ class UnitSettings:
         return words
 
 
-def hosted(settings: Settings) -> list[str]:
-    """Return the packaged applications that a server runs, such as /usr/share/wordpress."""
-    found = (re.match(r"/usr/share/[^/]+", each) for each in settings.named)
-    return sorted({each[0] for each in found if each and os.path.isdir(each[0])})
+def _guests(settings: Settings, own: packages.Package, notes: Notes) -> tuple[list[str], list[packages.Package]]:
+    """Return the folders of applications that root lets a server serve, and the packages whose files it includes."""
+    trusted = chosen_by_root(settings)
+    tops = (_OF_A_PACKAGE.match(each) for each in settings.named if each in trusted)
+    folders = sorted({each[0] for each in tops if each and os.path.isdir(each[0])} - {*own.state})
+    included = (each for each in settings.files if each in trusted and each not in settings.named)
+    real = {os.path.realpath(each) for each in included if os.path.islink(each) or ".d/" in each}
+    others = packages.of_paths([each for each in real if each.startswith("/etc/") and own.name], notes, "included")
+    return folders, [each for each in others if each.name != own.name]
 
 
 def _definition(unit: Properties, *, is_packaged: bool) -> Iterator[str]:

@@ -122,6 +122,13 @@ class State:
     def neighbours(self) -> dict[str, list[str]]:
         return neighbours.of(self._application)
 
+    def complete_settings(self, read_elsewhere: Iterable[str] = ()) -> None:
+        """Add the settings that links lead to, and those that the unit was seen to read on any node."""
+        settings = self._application.settings
+        settings.add(self.linked_settings())
+        read = [each for each in (*self._written.read, *read_elsewhere) if each not in settings.files]
+        settings.add_files(read, "the application" if self.accounts else "")
+
     def linked_settings(self) -> list[str]:
         """Return the files in /etc to which links in the application's folders lead.
 
@@ -262,12 +269,20 @@ class State:
 
     def _admit(self, path: str, choosers: Collection[int], why: str, *, is_firm: bool) -> bool:
         """Return whether a real path may count, and note who has chosen it."""
+        if path in self._of_root:
+            choosers = ()
         able = self._rights.writers(path, choosers)
         if choosers and not able:
             self.refused.setdefault(path, Place(path, why, is_firm, chosen_by=sorted(map(name_of, choosers))))
             return False
         self._note(path, able)
         return True
+
+    @cached_property
+    def _of_root(self) -> set[str]:
+        """The places that the unit or its package declares. It is no choice of the application to name them, too."""
+        resolved = (self._rights.resolve(name) for name, _ in self._declared())
+        return {path for path, choosers in resolved if not choosers}
 
     def _note(self, path: str, choosers: Collection[int]) -> None:
         known = self._chosen.setdefault(path, set(choosers))
@@ -320,10 +335,19 @@ class State:
             own = (each for each in (place_of(path), folder) if not user or self._rights.may_change(user, each))
             place = path if place_of(path) == path else next(own, path)
             if place != path:
-                done.add(place)
+                done.add(place := self._with_files_above(place, user))
             if place == path or place not in self._chosen:
                 self._note(place, {user} - {0})
                 yield place, f"{os.path.basename(path)} is open for writing"
+
+    def _with_files_above(self, place: str, user: int) -> str:
+        """Return the folder that also has what the application has written once, such as a key beside its store."""
+        while not OF_MANY.fullmatch(above := parent_of(place)) and self._is_folder_of(user, above):
+            files = (each for each in _entries(above) if each.is_file(follow_symlinks=False))
+            if not any(_owner(each.path) == user and not self._is_scratch(each.path) for each in files):
+                break
+            place = above
+        return place
 
     def _seen_written(self, known: Collection[str]) -> Iterator[tuple[str, str]]:
         """Yield the places of the observed files. As for open files, a user's right to a file is none to its folder."""

@@ -19,7 +19,7 @@ from agents.storage.mirror.scope import parent_of
 
 FILE: Final = "writes.json"
 """It is in the daemon's state folder."""
-MAX_FOLDERS, MAX_NAMES, MAX_HARMLESS = 200, 16, 20
+MAX_FOLDERS, MAX_NAMES, MAX_HARMLESS, MAX_READ = 200, 16, 20, 200
 """These hold for each unit."""
 UNKNOWN_USER: Final = -1
 
@@ -32,6 +32,8 @@ class Written:
     """The names of the files that may have data, each with the user who has chosen its place."""
     harmless: list[str] = field(default_factory=list)
     """The places that follow or are dispensable. They are only shown."""
+    read: list[str] = field(default_factory=list)
+    """The files in /etc that it has opened for reading."""
 
     @property
     def files(self) -> dict[str, int]:

@@ -9,7 +9,7 @@ from agents.services.units.dispensable import NAMED_VOLUME
 from agents.storage.mirror.scope import is_within, parent_of
 
 OF_MANY: Final = re.compile(
-    r"/(srv|opt|mnt|media|root|home(/[^/]+)?|usr(/local|/share)?"
+    r"/(srv|opt|mnt|media|root|home(/[^/]+(/\.config|/\.local(/share|/state)?)?)?|usr(/local|/share)?"
     r"|var(/(lib|log|spool|local|opt|www|lib/(misc|private)))?)?"
 )
 """These folders are not those of one application."""

@@ -90,7 +90,7 @@ def test_the_script_of_a_hosted_application_is_named_like_its_folder(found, tmp_
     (script := tmp_path / "etc/cron.daily/wiki").write_text("#!/bin/sh\nphp /usr/share/wiki/cleanup.php\n")
     script.chmod(0o755)
     assert "/etc/cron.daily/wiki" not in discovery.belongings("shop.service", []).cron_files
-    monkeypatch.setattr(discovery, "hosted", lambda _: ["/var/lib/wiki/data"])
+    monkeypatch.setattr(discovery.UnitSettings, "hosted_folders", ["/var/lib/wiki/data"])
     assert "/etc/cron.daily/wiki" in discovery.belongings("shop.service", []).cron_files
 
 
