@@ -5,7 +5,7 @@ BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
 PYTEST ?= $(BIN)/python -m pytest
 
-.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps idle-database half-dead mariadb-gaps soak check format proto dist test-dist test-systems deb clean
+.PHONY: help setup install site test-changed test-folders test-applications test-sites demo quick test test-all test-ci test-extended test-rest test-console test-databases test-packages test-recipes test-hosting test-providers test-contracts test-labs test-units test-simulations test-storage test-debian-13 power-cut basic units computed machines sensitive undisturbed data-faults beside-keepalived database-gaps planned-moves idle-database half-dead mariadb-gaps soak check format proto dist test-dist test-systems deb clean
 
 setup: $(STAMP) ## .venv with Vigil and the tools for its development
 
@@ -129,6 +129,9 @@ beside-keepalived: setup ## generated configurations under keepalived and under 
 PATRONI := $(VENV)/patroni/bin/patroni
 database-gaps: setup $(PATRONI) ## PostgreSQL's gaps with Vigil and with Patroni; needs Debian's etcd-server
 	$(WITH_LABS) benchmarks/database_gaps.py --patroni $(PATRONI) $(OPTIONS)
+
+planned-moves: setup ## the requests that fail in a move, beside keepalived and Pacemaker
+	$(WITH_LABS) benchmarks/planned_moves.py $(OPTIONS)
 
 idle-database: setup $(PATRONI) ## the costs of an idle PostgreSQL pair, beside Patroni with etcd
 	$(WITH_LABS) benchmarks/idle_database.py $(PATRONI) $(OPTIONS)

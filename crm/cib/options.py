@@ -327,6 +327,13 @@ RESOURCE_META: Final = _table(
     ),
     Option("client-check", BOOLEAN, "true", "Whether other nodes keep asking the service at its address."),
     Option(
+        "hold-connections",
+        BOOLEAN,
+        "",
+        "Whether an address lets new connections wait while its service moves or restarts, and resets the old ones "
+        "after a crash. Default: `true` for `ocf:vigil:IPaddr` and `ocf:vigil:CloudAddress`.",
+    ),
+    Option(
         CHECK_TIMEOUTS, BOOLEAN, "false", "Whether health warns if a unit may need longer than its operations allow."
     ),
     Option(SETTINGS_TEST, TEXT, "", "A command that tests the settings of a unit or a database on each node, as root."),

@@ -26,6 +26,7 @@ SINCE: Final[Mapping[str, str]] = {
     "ocf:vigil:Replication listen": "0.7.0",
     "ocf:vigil:VirtualMachine trusted_addresses": "0.7.0",
     "meta volume-way": "0.7.0",
+    "meta hold-connections": "0.7.0",
     "meta left-out": "0.7.0",
 }
 """The first release of each feature. A parameter without a row is as old as its agent.

@@ -20,7 +20,7 @@ pytestmark = pytest.mark.needs("root", "namespaces", "nft")
 ROOT = Path(__file__).resolve().parents[2]
 WEB = Service("web", "10.9.8.100", 80, (), persistence_s=60)
 FORGET = f"""{sys.executable} -c 'import sys; sys.path.insert(0, "{ROOT}")
-from agents.network.director.flows import forget
+from agents.network.flows import forget
 print(forget(("10.9.8.100", 80), {{("10.9.8.2", 80)}}))'"""
 
 

@@ -150,9 +150,9 @@ def address_entries(family: int, containing: bytes = b"") -> Iterator[tuple[byte
         yield entry[:8], values.get(_LOCAL, values.get(_ADDRESS, b""))
 
 
-def netlink_list(request: bytes, wanted: int) -> Iterator[bytes]:
+def netlink_list(request: bytes, wanted: int, protocol: int = socket.NETLINK_ROUTE) -> Iterator[bytes]:
     """Ask the kernel for a list. Yield its messages of the type `wanted`, without their headers."""
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as kernel:
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, protocol) as kernel:
         kernel.send(request)
         while True:
             data = kernel.recv(1 << 16)

@@ -7,8 +7,6 @@
     nft           the table as rules for nftables, for kernels without IPVS
     direct        those rules for direct routing
     ruleset       reads the rules back from the kernel
-    flows         connections to removed servers
-    netlink       the messages of these two
     kernel        runs these commands
     balancer      the process that runs while the resource is started
     report        its state file

@@ -11,7 +11,8 @@ from typing import Final, Protocol
 
 from agents.common.net import garp
 from agents.common.process import programs
-from agents.network.director import flows, ipvs, nft, ruleset
+from agents.network import flows
+from agents.network.director import ipvs, nft, ruleset
 from agents.network.director.model import Forward, Real, Service
 
 SETTINGS: Final = Path("/proc/sys/net")

@@ -10,7 +10,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from typing import Final
 
-from agents.network.director import netlink
+from agents.network import netlink
 
 ATTEMPTS: Final = 20
 """A change of any table interrupts the reading, for example one by fail2ban."""

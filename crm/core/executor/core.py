@@ -104,6 +104,11 @@ class Executor:
             if self._may_run(resource) and agent in (None, resource.agent)
         ]
 
+    def promoted_resources(self) -> list[str]:
+        """Return the resources that are promoted here."""
+        active = (self._resources[name] for name in self.active_resources())
+        return [each.id for each in active if each.role_rc == OcfCode.RUNNING_PROMOTED]
+
     def active_parameters(self, agent: AgentId) -> dict[str, dict[str, str]]:
         """Return the parameters of each active resource of an agent."""
         orders = ((name, self._resources[name].definition) for name in self.active_resources(agent))

@@ -26,6 +26,7 @@ from crm.daemon.observers.agentlog import AgentLog
 from crm.daemon.observers.alert_checks import AlertChecks
 from crm.daemon.observers.alerting import Alerting
 from crm.daemon.observers.availability import Recorder
+from crm.daemon.observers.clients import Clients
 from crm.daemon.observers.condition_checks import ConditionChecks
 from crm.daemon.observers.drbd_watch import DrbdWatch
 from crm.daemon.observers.eventlog import EventLog, Files, Record
@@ -54,7 +55,8 @@ class Observers:
         files = Files(settings.events_folder, settings.events_max_bytes, settings.events_keep)
         self.log = EventLog(files, self._lost)
         self.alerting = Alerting(node, __version__)
-        self.metrics = Collector(node, self.log, self.alerting)
+        self._clients = Clients(node)
+        self.metrics = Collector(node, self.log, self.alerting, self._clients)
         node.journal.listeners += [self.log.append, self.alerting.on_record, self.metrics.counts.on_record]
         heard = AgentLog(node.journal.record, clock.now_ms)
         node.executing.listeners.append(heard.on_result)
@@ -76,7 +78,8 @@ class Observers:
         node.journal.listeners.append(self._timer_runs.on_record)
         node.executing.preparations.append(self._timer_runs.before_start)
         self._volumes, self._units = VolumeGuard(node), UnitGuards(settings.node_name, node.executing, self._read_units)
-        node.executing.guards += [self._volumes, self._units, self._conditions]
+        # The holds come last, so that an operation that another guard refuses closes no address.
+        node.executing.guards += [self._volumes, self._units, self._conditions, self._clients.holds]
         node.executing.reconfigured.append(self._units.on_configuration)
         node.executing.listeners.append(self._units.on_result)
         self._drbd = DrbdWatch(node, self._volumes.on_copy)
@@ -113,6 +116,7 @@ class Observers:
         await self._drbd.close()
         await self._volumes.close()
         await self._units.close()
+        await self._clients.close()
         await self._health.close()
         await self.alerting.close()
         await self.log.close()

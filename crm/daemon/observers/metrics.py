@@ -27,6 +27,7 @@ from crm.daemon.base.clock import epoch_s
 from crm.daemon.methods.cluster import ClusterMethods
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.alerting import Alerting
+from crm.daemon.observers.clients import Clients
 from crm.daemon.observers.eventlog import EventLog
 from crm.health.metrics import exposition
 from crm.health.metrics.counts import Counts
@@ -118,11 +119,12 @@ class Description:
 class Collector:
     """Creates the page with all metrics. `counts` is a listener of the journal."""
 
-    def __init__(self, node: Node, log: EventLog, alerting: Alerting) -> None:
+    def __init__(self, node: Node, log: EventLog, alerting: Alerting, clients: Clients) -> None:
         self.counts = Counts()
         self._node = node
         self._log = log
         self._alerting = alerting
+        self._clients = clients
         self._description = Description(node)
         self._collecting: asyncio.Task[str] | None = None
 
@@ -220,6 +222,11 @@ class Collector:
             decisions,
             gauge(
                 "vigil_last_decision_seconds", "How long the policy engine took last", [(policy.last_decision_s, {})]
+            ),
+            gauge(
+                "vigil_client_connections",
+                "Connections to each service address that this node would reset after a crash",
+                [(count, {"address": ip}) for ip, count in self._clients.count_connections().items()],
             ),
             gauge("vigil_api_clients", "Clients of the local API", [(api.clients, {})]),
             counter("vigil_api_requests_total", "Requests to the local API", [(api.requests, {})]),

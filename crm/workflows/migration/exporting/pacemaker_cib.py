@@ -37,7 +37,7 @@ LEAST: Final = {"cluster-ipc-limit": 1, "fencing-max-attempts": 1, "migration-th
 META_ONLY_HERE: Final = frozenset(
     (
         *("accepted-conditions", "await-needs", "client-check", "failure-expiry", "leave-unfit-node", "messages"),
-        *("check-timeouts", "left-out", "probes", "settings-test", "volume-way"),
+        *("check-timeouts", "hold-connections", "left-out", "probes", "settings-test", "volume-way"),
     )
 )
 """Options of resources and alerts that Pacemaker does not have."""

@@ -1,6 +1,6 @@
-"""Deletes connections that the kernel still sends to a removed server (nftables with `nat`).
+"""Reads and deletes the connections that the kernel sends on to a container or to another server.
 
-The kernel remembers the server of each connection (conntrack). Without this module, a client would continue to send to
+The kernel remembers the server of each connection (conntrack). Without `forget`, a client would continue to send to
 a dead server: over TCP until its own timeout, and over UDP forever, because each packet renews the entry. After the
 entry is deleted, the next packet goes to another server. That server refuses the unknown TCP connection, and the client
 connects again.
@@ -10,10 +10,12 @@ This module uses netlink directly (linux/netfilter/nfnetlink_conntrack.h), becau
 """
 
 import socket
+import struct
 from collections.abc import Collection, Iterator
-from typing import Final
+from pathlib import Path
+from typing import Final, NamedTuple
 
-from agents.network.director import netlink
+from agents.network import netlink
 
 _GET: Final = 1 << 8 | 1
 _DELETE: Final = 1 << 8 | 2
@@ -22,8 +24,44 @@ _IP, _PROTOCOL = 1, 2
 _SOURCE, _DESTINATION = {4: 1, 6: 3}, {4: 2, 6: 4}
 _SOURCE_PORT, _DESTINATION_PORT = 2, 3
 _NESTED: Final = 0x8000
+_STATUS, _PROTOCOL_INFO, _TIMEOUT, _STATUS_MASK = 3, 4, 7, 26
+_NEW_DESTINATION: Final = struct.pack("!I", 1 << 5)
+_TCP, _TCP_STATE, _ESTABLISHED = 1, 1, b"\3"
+_LIFETIME: Final = Path("/proc/sys/net/netfilter/nf_conntrack_tcp_timeout_established")
+_UNACKNOWLEDGED_S: Final = 300
+"""The lifetime of a connection while data are on their way."""
+ACTIVE_S: Final = 3
+"""A connection that has carried a packet within this time counts as active."""
 
 Endpoint = tuple[str, int]
+
+
+class Translated(NamedTuple):
+    """An established TCP connection. `port` is the one that the client has asked for."""
+
+    port: int
+    client: Endpoint
+    is_active: bool
+
+
+def translated(address: str) -> Iterator[Translated]:
+    """Yield the connections to an address that get another destination. Raise OSError if the kernel tracks none."""
+    # Without the module, this file is missing. A question by netlink would load the module.
+    lifetimes_s = int(_LIFETIME.read_text(encoding="ascii")), _UNACKNOWLEDGED_S
+    version, family = (6, socket.AF_INET6) if ":" in address else (4, socket.AF_INET)
+    # Older kernels ignore this filter.
+    wanted = netlink.attribute(_STATUS, _NEW_DESTINATION) + netlink.attribute(_STATUS_MASK, _NEW_DESTINATION)
+    with netlink.connect() as kernel:
+        for found in netlink.dump(kernel, _GET, family, wanted):
+            tcp = netlink.attributes(found.get(_PROTOCOL_INFO, b"")).get(_TCP, b"")
+            is_translated = int.from_bytes(found.get(_STATUS, b"")) & int.from_bytes(_NEW_DESTINATION)
+            if not is_translated or netlink.attributes(tcp).get(_TCP_STATE) != _ESTABLISHED:
+                continue
+            to = _endpoint(found[_TUPLE_ORIGINAL], _DESTINATION[version], _DESTINATION_PORT, family)
+            client = _endpoint(found[_TUPLE_ORIGINAL], _SOURCE[version], _SOURCE_PORT, family)
+            left_s = int.from_bytes(found.get(_TIMEOUT, b""))
+            if to and client and to[0] == address:
+                yield Translated(to[1], client, any(0 <= each - left_s <= ACTIVE_S for each in lifetimes_s))
 
 
 def forget(virtual: Endpoint, servers: Collection[Endpoint]) -> int:
