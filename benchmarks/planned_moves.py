@@ -10,6 +10,7 @@ Needs root. Exit code 1: a request has failed under Vigil.
 """
 
 import argparse
+import signal
 import socket
 import statistics
 import sys
@@ -26,7 +27,6 @@ from conftest import LabCluster, make_labs
 from data_faults import stores
 from data_faults.services import SERVICES, sh
 from data_faults.site import POWER, built
-from data_faults.trial import Recovery
 
 from crm.shell.lab.layout import PREFIX
 
@@ -137,7 +137,7 @@ def measure_database(moves: int) -> bool:
                 time.sleep(SERVES_S)
                 lab.crm("n1", "--wait", "resource", "switchover", "db", lab.other(lab.place("db-ip")))
             time.sleep(SERVES_S)
-        primary = Recovery(site).primary()
+        primary = lab.place("db-ip")
         with visitors.dial(lab.lab, address, stores.Postgresql.PORT) as idle:
             time.sleep(SERVES_S)
             began = time.time()
@@ -162,6 +162,7 @@ def main() -> int:
     parser.add_argument("--moves", type=int, default=4)
     parser.add_argument("--systems", default=",".join((*SYSTEMS, "postgresql")))
     options = parser.parse_args()
+    signal.signal(signal.SIGTERM, signal.default_int_handler)  # so that the lab is taken down
     names = options.systems.split(",")
     failed = {name: measure_web(name, options.moves) for name in names if name in SYSTEMS}
     missed = "postgresql" in names and measure_database(options.moves)

@@ -37,18 +37,18 @@ Endpoint = tuple[str, int]
 
 
 class Translated(NamedTuple):
-    """An established TCP connection. `port` is the one that the client has asked for."""
+    """An established TCP connection. `to` is what the client has asked for."""
 
-    port: int
+    to: Endpoint
     client: Endpoint
     is_active: bool
 
 
-def translated(address: str) -> Iterator[Translated]:
-    """Yield the connections to an address that get another destination. Raise OSError if the kernel tracks none."""
+def translated(version: int) -> Iterator[Translated]:
+    """Yield the connections of IPv4 or IPv6 that get another destination. Raise OSError if the kernel tracks none."""
     # Without the module, this file is missing. A question by netlink would load the module.
     lifetimes_s = int(_LIFETIME.read_text(encoding="ascii")), _UNACKNOWLEDGED_S
-    version, family = (6, socket.AF_INET6) if ":" in address else (4, socket.AF_INET)
+    family = socket.AF_INET6 if version == 6 else socket.AF_INET
     # Older kernels ignore this filter.
     wanted = netlink.attribute(_STATUS, _NEW_DESTINATION) + netlink.attribute(_STATUS_MASK, _NEW_DESTINATION)
     with netlink.connect() as kernel:
@@ -60,8 +60,8 @@ def translated(address: str) -> Iterator[Translated]:
             to = _endpoint(found[_TUPLE_ORIGINAL], _DESTINATION[version], _DESTINATION_PORT, family)
             client = _endpoint(found[_TUPLE_ORIGINAL], _SOURCE[version], _SOURCE_PORT, family)
             left_s = int.from_bytes(found.get(_TIMEOUT, b""))
-            if to and client and to[0] == address:
-                yield Translated(to[1], client, any(0 <= each - left_s <= ACTIVE_S for each in lifetimes_s))
+            if to and client:
+                yield Translated(to, client, any(0 <= each - left_s <= ACTIVE_S for each in lifetimes_s))
 
 
 def forget(virtual: Endpoint, servers: Collection[Endpoint]) -> int:

@@ -47,12 +47,13 @@ def read(settings: Reader) -> Iterator[ServedAddress]:
             behind.setdefault(ip, []).append(tops[for_reading.get(name, name)])
     clones = {top for found in behind.values() for top in found if settings.is_promotable(top)}
     followers = {tied for clone in clones for tied in with_promoted(cib, clone.get("id", ""))}
+    stops_all = settings.option("stop-all-resources").is_true
     for ip, primitive in wanted.items():
         members = [each for top in behind.get(ip, ()) for each in top.iter("primitive")]
         servers = [each for each in members if claims.row_of(settings, each).holds_data]
         name = primitive.get("id", "")
         needs_promotion = not followers.isdisjoint((name, tops[name].get("id")))
-        stopped = [each for each in (primitive, *servers) if _is_stopped(settings, each, needs_promotion)]
+        stopped = [each for each in (primitive, *servers) if stops_all or _is_stopped(settings, each, needs_promotion)]
         if servers:
             yield ServedAddress(ip, name, _ids(servers), needs_promotion, _ids(stopped))
 
@@ -73,11 +74,7 @@ def _own(settings: Reader, primitive: _Element) -> str:
 
 def _is_stopped(settings: Reader, primitive: _Element, needs_promotion: bool) -> bool:
     role = settings.meta(primitive, "target-role").word
-    return (
-        role == "stopped"
-        or (needs_promotion and role in ("unpromoted", "slave"))
-        or settings.option("stop-all-resources").is_true
-    )
+    return role == "stopped" or (needs_promotion and role in ("unpromoted", "slave"))
 
 
 def _ids(primitives: list[_Element]) -> frozenset[str]:

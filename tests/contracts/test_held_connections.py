@@ -108,9 +108,11 @@ def test_a_connection_is_listed_and_a_tickle_resets_it_once_the_node_has_forgott
     idle = client.dial(address, port)
     accepted = server.accept()[0]
     idle.send(b"?")
-    [found] = node.call(connections.read, address)
+    read = connections.read_own if port == OWN else connections.read_forwarded
+    listing = node.call(read, (address, "10.9.9.1"))
+    [found] = listing[address]
     assert found == ((port, *idle.getsockname()[:2]), True)
-    assert node.call(connections.read, "10.9.9.1") == []
+    assert listing["10.9.9.1"] == []
 
     # In repair mode, a socket closes without a word, as after a power cut.
     accepted.setsockopt(socket.IPPROTO_TCP, TCP_REPAIR, 1)
@@ -125,7 +127,8 @@ def test_a_tickle_does_not_harm_a_living_connection(world):
     client, node, _ = world
     server = node.listen()
     living = client.dial(ADDRESSES[0], OWN)
-    node.call(tickle.send, ADDRESSES[0], [each.connection for each in node.call(connections.read, ADDRESSES[0])])
+    [found] = node.call(connections.read_own, ADDRESSES)[ADDRESSES[0]]
+    node.call(tickle.send, ADDRESSES[0], [found.connection])
     with server.accept()[0] as accepted:
         accepted.send(b"!")
         assert living.recv(1) == b"!"

@@ -1,17 +1,17 @@
-"""Reads the TCP connections of other machines to one address of this machine.
+"""Reads the TCP connections of other machines to some addresses of this machine.
 
-Theory of operation. The kernel lists its sockets, and filters them by the address itself (sock_diag(7)). The socket of
-a container is in another namespace. Only the tracking of connections shows that one, and knows less about it.
+Theory of operation. The kernel lists its sockets (sock_diag(7)). The socket of a container is in another namespace.
+Only the tracking of connections shows that one, and knows less about it.
 
-The kernel's tables have no limit, so a daemon calls `read` in a thread.
+The kernel's tables have no limit, so a daemon reads them in a thread.
 """
 
 import socket
 import struct
-from collections.abc import Iterator
+from collections.abc import Collection, Iterable, Iterator
 from contextlib import suppress
-from ipaddress import IPv6Address, ip_address
-from itertools import chain, islice
+from ipaddress import ip_address
+from itertools import batched, islice
 from pathlib import Path
 from typing import Final, NamedTuple
 
@@ -19,7 +19,9 @@ from agents.common.net import garp
 from agents.network import flows, netlink
 
 MAX_CONNECTIONS: Final = 2000
-"""So many connections of an address are read."""
+"""So many connections of an address are kept."""
+MAX_READ: Final = 20_000
+"""A reading ends after so many connections."""
 QUIET_MS: Final = 200
 """A new connection that pauses for so long has no request."""
 NEW_SEGMENTS: Final = 20
@@ -28,14 +30,14 @@ UNANSWERED_MS: Final = 30_000
 """Data that have had no answer for so long are taken to need none."""
 
 _NETLINK_SOCK_DIAG, _BY_FAMILY, _REQUEST_DUMP = 4, 20, 0x301
-_FILTER, _BY_SOURCE, _INFO = 1, 7, 2
+_INFO: Final = 2
+_MAPPED: Final = bytes(10) + b"\xff\xff"
 _ESTABLISHED, _SYN_RECEIVED, _FIN_WAIT, _CLOSE_WAIT, _LAST_ACK = 1, 3, 4, 8, 9
 _STATES: Final = sum(1 << each for each in (_ESTABLISHED, _SYN_RECEIVED, _FIN_WAIT, _CLOSE_WAIT, _LAST_ACK))
-_SOCKET: Final = struct.Struct("=BB2x2s2s16x16s16xII8x")
-"""Of `inet_diag_msg`: family, state, both ports, the client's address, and both queues."""
+_SOCKET: Final = struct.Struct("=xB2x2s2s16s16s16xII8x")
+"""Of `inet_diag_msg`: the state, both ports, both addresses, and both queues."""
 _TIMES: Final = struct.Struct("=44xI4xI96xI")
 """Of `tcp_info`: the milliseconds since data were sent and received, and the segments with data that were received."""
-_COUNTERS: Final = {"Tcp:": "PassiveOpens", "Ip:": "ForwDatagrams"}
 
 
 class Connection(NamedTuple):
@@ -50,54 +52,64 @@ class Open(NamedTuple):
     """A stop would now fail a request, as far as the kernel can tell."""
 
 
-def read(address: str) -> list[Open]:
-    """Return the connections to an address. What the kernel cannot list is left out."""
-    found: list[Open] = []
-    with suppress(OSError):
-        others = (each for each in chain(_sockets(address), _forwarded(address)) if each.connection.client != address)
-        found.extend(islice(others, MAX_CONNECTIONS))
-    return found
+type Listing = dict[str, list[Open]]
 
 
-def count_news() -> tuple[str, ...]:
-    """Return counters of which one changes with each new connection. They cost much less than `read`."""
+def read_own(addresses: Collection[str]) -> Listing:
+    """Return the connections that this machine's sockets have at some addresses."""
+    return _collect(addresses, _sockets(addresses))
+
+
+def read_forwarded(addresses: Collection[str]) -> Listing:
+    """Return the connections to some addresses that go on to a container. This costs ten times as much."""
+    versions = {ip_address(each).version for each in addresses}
+    found = (each for version in versions for each in flows.translated(version))
+    return _collect(
+        addresses, ((each.to[0], Open(Connection(each.to[1], *each.client), each.is_active)) for each in found)
+    )
+
+
+def count_news() -> tuple[str, str]:
+    """Return a text for each of the two readings that changes with a new connection. It costs much less than they."""
     lines = [each.split() for each in Path("/proc/net/snmp").read_text(encoding="ascii").splitlines()]
-    pairs = zip(lines[::2], lines[1::2], strict=True)
-    found = [values[names.index(_COUNTERS[names[0]])] for names, values in pairs if names[0] in _COUNTERS]
+    tables = {names[0]: dict(zip(names, values, strict=True)) for names, values in batched(lines, 2, strict=True)}
+    forwarded = tables["Ip:"]["ForwDatagrams"]
     with suppress(FileNotFoundError):  # The kernel has no IPv6.
         six = Path("/proc/net/snmp6").read_text(encoding="ascii")
-        found += six.partition("Ip6OutForwDatagrams")[2].split(maxsplit=1)[:1]
-    return tuple(found)
+        forwarded += six.partition("Ip6OutForwDatagrams")[2].partition("\n")[0]
+    return tables["Tcp:"]["PassiveOpens"], forwarded
 
 
-def _sockets(address: str) -> Iterator[Open]:
-    own = ip_address(address)
-    family = socket.AF_INET if own.version == 4 else socket.AF_INET6
-    condition = struct.pack("=BBxxi", family, own.max_prefixlen, -1) + own.packed
-    # A socket passes if the filter jumps to its very end, and fails if it jumps beyond.
-    program = struct.pack("=BBH", _BY_SOURCE, len(condition) + 4, len(condition) + 8) + condition
-    for asked in {family, socket.AF_INET6}:  # A socket of IPv6 also takes clients of IPv4.
-        body = struct.pack("=BBBxI48x", asked, socket.IPPROTO_TCP, 1 << (_INFO - 1), _STATES)
-        body += netlink.attribute(_FILTER, program)
+def _collect(addresses: Collection[str], found: Iterable[tuple[str, Open]]) -> Listing:
+    """Sort connections by their addresses. What the kernel cannot list is left out."""
+    listing: Listing = {each: [] for each in addresses}
+    with suppress(OSError):
+        for address, each in islice(found, MAX_READ):
+            is_wanted = address in listing and each.connection.client != address
+            if is_wanted and len(listing[address]) < MAX_CONNECTIONS:
+                listing[address].append(each)
+    return listing
+
+
+def _sockets(addresses: Collection[str]) -> Iterator[tuple[str, Open]]:
+    wanted = {ip_address(each).packed: each for each in addresses}
+    # A socket of IPv6 also takes clients of IPv4.
+    for family in {socket.AF_INET6, *(socket.AF_INET for each in wanted if len(each) == 4)}:
+        body = struct.pack("=BBBxI48x", family, socket.IPPROTO_TCP, 1 << (_INFO - 1), _STATES)
         request = struct.pack("=IHHII", 16 + len(body), _BY_FAMILY, _REQUEST_DUMP, 1, 0) + body
-        yield from map(_parse_socket, garp.netlink_list(request, _BY_FAMILY, _NETLINK_SOCK_DIAG))
+        for message in garp.netlink_list(request, _BY_FAMILY, _NETLINK_SOCK_DIAG):
+            state, port, client_port, *ends, unread, unsent = _SOCKET.unpack_from(message)
+            own, client = (each[:4] if family == socket.AF_INET else each.removeprefix(_MAPPED) for each in ends)
+            if own in wanted:
+                connection = Connection(int.from_bytes(port), str(ip_address(client)), int.from_bytes(client_port))
+                info = netlink.attributes(message[_SOCKET.size :]).get(_INFO, b"")
+                yield wanted[own], Open(connection, state == _SYN_RECEIVED or _has_request(info, unread + unsent))
 
 
-def _parse_socket(message: bytes) -> Open:
-    family, state, port, client_port, packed, unread, unsent = _SOCKET.unpack_from(message)
-    client = (
-        ip_address(packed[:4]) if family == socket.AF_INET else IPv6Address(packed).ipv4_mapped or ip_address(packed)
-    )
-    connection = Connection(int.from_bytes(port), str(client), int.from_bytes(client_port))
-    info = netlink.attributes(message[_SOCKET.size :]).get(_INFO, b"")
-    if state == _SYN_RECEIVED or len(info) < _TIMES.size:
-        return Open(connection, has_request=True)
+def _has_request(info: bytes, queued: int) -> bool:
+    if len(info) < _TIMES.size:
+        return False
     sent_ms, received_ms, segments = _TIMES.unpack_from(info)
-    is_unanswered = received_ms < sent_ms or bool(unread or unsent)
-    is_starting = segments <= NEW_SEGMENTS and min(sent_ms, received_ms) < QUIET_MS
-    return Open(connection, is_starting or (is_unanswered and min(sent_ms, received_ms) < UNANSWERED_MS))
-
-
-def _forwarded(address: str) -> Iterator[Open]:
-    for each in flows.translated(address):
-        yield Open(Connection(each.port, *each.client), each.is_active)
+    idle_ms = min(sent_ms, received_ms)
+    is_unanswered = received_ms < sent_ms or queued > 0
+    return (segments <= NEW_SEGMENTS and idle_ms < QUIET_MS) or (is_unanswered and idle_ms < UNANSWERED_MS)

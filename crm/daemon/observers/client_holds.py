@@ -62,7 +62,9 @@ async def load_rules(environment: Mapping[str, str], stages: Mapping[str, Stage]
 
 
 async def has_requests(ips: Sequence[str]) -> bool:
-    return await in_loose_thread(lambda: any(each.has_request for ip in ips for each in connections.read(ip)))
+    listings = (read(ips) for read in (connections.read_own, connections.read_forwarded))
+    found = (each for listing in listings for at_address in listing.values() for each in at_address)
+    return await in_loose_thread(lambda: any(each.has_request for each in found))
 
 
 class ClientHolds:

@@ -34,33 +34,44 @@ PEER_LIMIT_S: Final = 5.0
 _METHOD: Final = "connections"
 
 
+type Lists = dict[str, frozenset[connections.Connection]]
+
+
 class OpenConnections:
     """`on_result` is a listener of the executor. `on_taken` gets an address of which another node has told."""
 
     def __init__(
         self, node: Node, addresses_of: Callable[[str], Sequence[ServedAddress]], on_taken: Callable[[str], None]
     ) -> None:
-        self.known: dict[str, frozenset[connections.Connection]] = {}
+        self.known: Lists = {}
         self._node = node
         self._addresses_of = addresses_of
         self._on_taken = on_taken
         self._tasks = Tasks(node.broken)
-        self._watched: dict[str, asyncio.Task[None]] = {}
-        node.peers.handler(_METHOD, self._on_list)
+        self._own: set[str] = set()
+        """The resources of the addresses that this node has."""
+        self._watching: asyncio.Task[None] | None = None
+        self._readings: list[tuple[object, Lists]] = [(None, {}), (None, {})]
+        """The last reading of sockets and of containers, each after the news that it includes."""
+        node.peers.handler(_METHOD, self._on_lists)
 
     def on_result(self, operation: Operation, result: OperationResult) -> None:
         name = operation.resource.partition(":")[0]
-        if operation.action == "stop" and name in self._watched:
-            self._watched.pop(name).cancel()
-        elif result.ok and operation.action in ("start", "monitor") and name not in self._watched:
-            for each in self._addresses_of(name):
-                if each.resource == name:
-                    if operation.action == "start" and self.known.get(each.ip):
-                        self._tasks.start(self._reset(each.ip, self.known[each.ip]))
-                    self._watched[name] = self._tasks.start(self._watch(each))
+        if operation.action == "stop":
+            self._own.discard(name)
+        elif result.ok and operation.action in ("start", "monitor") and name not in self._own:
+            for ip in self._set_by(name):
+                if operation.action == "start" and self.known.get(ip):
+                    self._tasks.start(self._reset(ip, self.known[ip]))
+                self._own.add(name)
+                if self._watching is None or self._watching.done():
+                    self._watching = self._tasks.start(self._watch())
 
     async def close(self) -> None:
         await self._tasks.cancel()
+
+    def _set_by(self, resource: str) -> list[str]:
+        return [each.ip for each in self._addresses_of(resource) if each.resource == resource]
 
     async def _reset(self, ip: str, lost: frozenset[connections.Connection]) -> None:
         for pause_ms in PAUSES_MS:
@@ -68,43 +79,56 @@ class OpenConnections:
             with suppress(OSError):  # The address has gone again, or is only the provider's.
                 await in_loose_thread(partial(tickle.send, ip, lost))
 
-    async def _watch(self, served: ServedAddress) -> None:
-        ip = served.ip
-        news: object = None
-        told: object = None
-        while any(each.ip == ip for each in self._addresses_of(served.resource)):
-            rest_ms = 0
-            with suppress(OSError):
-                if news != (counted := connections.count_news()):
-                    news = counted
-                    self.known[ip], rest_ms = await in_loose_thread(partial(_read, ip))
-            view = self._node.controller.view
-            if view is not None and told != (latest := (view.view_id, self.known.get(ip, frozenset()))):
-                told = latest
-                others = view.group - {self._node.settings.node_id}
-                await self._node.peers.ask_all(others, _METHOD, {"ip": ip, "open": [*latest[1]]}, PEER_LIMIT_S)
+    async def _watch(self) -> None:
+        told: Lists = {}
+        told_in: object = None
+        while ips := frozenset(ip for name in self._own for ip in self._set_by(name)):
+            rest_ms = await self._look(ips)
+            if (view := self._node.controller.view) is not None:
+                lists = {ip: self.known.get(ip, frozenset()) for ip in ips}
+                news = {ip: [*each] for ip, each in lists.items() if told_in != view.view_id or told.get(ip) != each}
+                told, told_in = lists, view.view_id
+                others = view.group - {self._node.settings.node_id} if news else ()
+                await self._node.peers.ask_all(others, _METHOD, news, PEER_LIMIT_S)
             if rest_ms > clock.PULSE_MS:
                 await asyncio.sleep((rest_ms - clock.PULSE_MS) / 1000)
             await clock.until_tick()
-        del self._watched[served.resource]
-        self.known.pop(ip, None)
+        self._own.clear()
 
-    async def _on_list(self, params: dict[str, Any]) -> None:
+    async def _look(self, ips: frozenset[str]) -> int:
+        """Bring the lists of this node's addresses up to date. Return the milliseconds of rest that this has earned."""
         try:
-            ip = str(ip_address(params["ip"]))
-            found = frozenset(_parse(*each) for each in params["open"][: connections.MAX_CONNECTIONS])
-        except KeyError, TypeError, ValueError:
-            raise ApiError(errors.BAD_REQUEST, "expected an address and its connections") from None
-        if ip in self._node.cib.inventory.addresses:
-            self.known[ip] = found
+            counters = connections.count_news()
+        except OSError:
+            return 0
+        rest_ms = 0
+        for number, read in enumerate((connections.read_own, connections.read_forwarded)):
+            if self._readings[number][0] != (news := (ips, counters[number])):
+                lists, took_ms = await in_loose_thread(partial(_timed, read, ips))
+                self._readings[number] = news, lists
+                rest_ms += took_ms * REST
+        self._keep({ip: frozenset().union(*(lists[ip] for _, lists in self._readings)) for ip in ips})
+        return rest_ms
+
+    def _keep(self, lists: Lists) -> None:
+        configured = set(self._node.cib.inventory.addresses)
+        self.known = {ip: each for ip, each in (self.known | lists).items() if ip in configured}
+
+    async def _on_lists(self, params: dict[str, Any]) -> None:
+        try:
+            lists = {ip: frozenset(_parse(*each) for each in found) for ip, found in params.items()}
+        except TypeError, ValueError:
+            raise ApiError(errors.BAD_REQUEST, "expected addresses with their connections") from None
+        self._keep(lists)
+        for ip in lists:
             self._on_taken(ip)
 
 
-def _read(ip: str) -> tuple[frozenset[connections.Connection], int]:
-    """Return the connections of an address, and the milliseconds of rest that their reading has earned."""
+def _timed(read: Callable[[frozenset[str]], connections.Listing], ips: frozenset[str]) -> tuple[Lists, int]:
+    """Return a reading, and its processor time in milliseconds."""
     began_s = time.thread_time()
-    found = frozenset(each.connection for each in connections.read(ip))
-    return found, int((time.thread_time() - began_s) * 1000 * REST)
+    lists = {ip: frozenset(each.connection for each in found) for ip, found in read(ips).items()}
+    return lists, int((time.thread_time() - began_s) * 1000)
 
 
 def _parse(port: int, client: str, client_port: int) -> connections.Connection:
