@@ -22,7 +22,7 @@ from agents.runner.process import run_process
 from agents.types import OcfCode, Operation, OperationResult
 from crm.daemon.base.clock import now_ms
 from crm.daemon.base.tasks import Broken, Tasks
-from crm.policy.served_addresses import ServedAddress
+from crm.daemon.observers.served_addresses import ServedAddress
 lazy from agents.network.clients import connections
 
 NFT_MS: Final = 1000
@@ -205,7 +205,7 @@ class ClientHolds:
             return not self._complaint
         self._loaded.append(loaded := asyncio.get_running_loop().create_future())
         self._changed.set()
-        return await loaded
+        return bool(await loaded)
 
     async def _keep(self) -> None:
         """Give each change to the kernel, and renew the leases, until no hold is left."""

@@ -5,10 +5,9 @@ from functools import partial
 
 from crm.cib.settings import Reader
 from crm.daemon.node.assembly import Node
-from crm.daemon.observers import client_holds
+from crm.daemon.observers import client_holds, served_addresses
 from crm.daemon.observers.open_connections import OpenConnections
-from crm.policy import served_addresses
-from crm.policy.served_addresses import ServedAddress
+from crm.daemon.observers.served_addresses import ServedAddress
 
 
 class Clients:

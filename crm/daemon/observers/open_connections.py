@@ -23,7 +23,7 @@ from agents.types import Operation, OperationResult
 from crm.daemon.base import clock
 from crm.daemon.base.tasks import Tasks
 from crm.daemon.node.assembly import Node
-from crm.policy.served_addresses import ServedAddress
+from crm.daemon.observers.served_addresses import ServedAddress
 lazy from agents.network.clients import connections, tickle
 
 PAUSES_MS: Final = (0, 600, 1400, 3000)

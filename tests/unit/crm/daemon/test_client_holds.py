@@ -13,8 +13,8 @@ from crm.admin.editing.configuration import Configuration, Mode
 from crm.admin.editing.grammar.statements import parse
 from crm.cib import xml
 from crm.cib.settings import Reader
+from crm.daemon.observers import served_addresses
 from crm.daemon.observers.client_holds import RECOVERY_MS, ClientHolds, HoldHost
-from crm.policy import served_addresses
 from crm.simulator.clock import Clock
 from crm.simulator.cluster.loop import Process, VirtualLoop
 
