@@ -23,6 +23,7 @@ from agents.databases.mariadb.copying import size_of_copy
 from agents.databases.mariadb.data_folder import is_used
 from agents.databases.mariadb.options import INCLUDED_FOLDERS, PACKAGES, SEVERAL_ADDRESSES, Options
 from agents.databases.mariadb.parameters import DEFAULT_FOLDER
+from agents.databases.mariadb.server import is_server
 from agents.databases.setup import network
 from agents.databases.setup.job import NO_NAME, ONE_ADDRESS, ONLY_EVERYWHERE, UNNAMED, Doors, Found, Job, Room
 from agents.databases.setup.server import ENABLED_UNITS, Server, earlier_cluster, started_at_boot
@@ -34,7 +35,7 @@ from agents.sdk import AgentFailure
 
 def _server(options: Options, folder: object = "") -> Server:
     place = Path(str(folder) or options.datadir)
-    return Server(("mariadbd", "mysqld"), "mysql", place, options.values.get("port", "3306"), ("mariadb",))
+    return Server(("mariadbd", "mysqld"), "mysql", place, options.values.get("port", "3306"), ("mariadb",), is_server)
 
 
 def inspect(job: Job) -> Found:
@@ -86,7 +87,7 @@ def _has_data(folder: Path) -> bool:
 
 
 def processes(parameters: Mapping[str, str]) -> list[int]:
-    return Server(("mariadbd", "mysqld"), "", _folder(parameters), "", ()).processes()
+    return Server(("mariadbd", "mysqld"), "", _folder(parameters), "", (), is_server).processes()
 
 
 def _folder(parameters: Mapping[str, str]) -> Path:

@@ -65,6 +65,10 @@ def reach(node: str, port: str) -> None:
         raise StepError(f"port {port} of {node} cannot be reached ({error}); open it in the firewall") from None
 
 
+def works_in(process: Path, folder: Path) -> bool:
+    return (process / "cwd").samefile(folder)
+
+
 @dataclass(frozen=True, slots=True)
 class Server:
     """A database server of this machine. Each kind works in the folder of its data, which identifies its process."""
@@ -75,6 +79,8 @@ class Server:
     port: str
     units: tuple[str, ...]
     """The units with which distributions start it."""
+    serves: Callable[[Path, Path], bool] = works_in
+    """Returns whether an entry of /proc with one of the programs is the server of a folder."""
 
     def processes(self) -> list[int]:
         return [pid for pid, folder in self._running().items() if folder == self.folder.resolve()]
@@ -86,7 +92,7 @@ class Server:
             with suppress(OSError):
                 if (each / "comm").read_text().strip() in self.programs:
                     places = (self.folder.resolve(), (each / "cwd").readlink())
-                    same = (place for place in places if presence.exists(place) and (each / "cwd").samefile(place))
+                    same = (place for place in places if presence.exists(place) and self.serves(each, place))
                     found |= {int(each.name): place for place in list(same)[:1]}
         return found
 
