@@ -32,8 +32,6 @@ _EXIT_CODES: Final = {
 AT_ONCE: Final = 40
 """The descriptions of so many containers fit into the output of one program."""
 TRIAL_S: Final = 30
-_LOADERS: Final = "lib*/ld-*.so*"
-"""The machine's dynamic loader needs no library, so it runs in any image. Without arguments, it ends at once."""
 
 
 class EngineError(Exception):
@@ -138,6 +136,11 @@ def _seconds(text: str) -> float:
     return 0
 
 
+def _find_loader() -> Path:
+    """Return this machine's dynamic loader. It needs no library, so it runs in any image, and it ends at once."""
+    return max(Path("/").glob("lib*/ld-*.so*"), default=Path("/bin/true"))
+
+
 def has_tasks(engine: str) -> bool:
     """Return whether any container of an engine may run. This needs no answer of the engine."""
     return any(any((RUN / each).glob("*")) for each in _TASKS[engine])
@@ -197,9 +200,11 @@ class Engines:
         The trial has nothing else of the model. So a refusal is the fault of this node, and not of the application.
         """
         ports = [f"--publish={f'[{ip}]' if ':' in ip else ip}:{port}:{port}" for ip, port in model.ports]
-        loader = max(Path("/").glob(_LOADERS), default="/bin/true")
         options = ["--rm", "--detach", "--pull=never", "--user=0", f"--label={COMPOSE}.oneoff=True", *ports]
-        options += [f"--mount=type=bind,source={loader},target=/vigil-trial,readonly", "--entrypoint=/vigil-trial"]
+        options += [
+            f"--mount=type=bind,source={_find_loader()},target=/vigil-trial,readonly",
+            "--entrypoint=/vigil-trial",
+        ]
         try:
             await self._call(DOCKER, "run", *options, f"--network={model.network if ports else 'none'}", model.image)
         except EngineSilent:
@@ -271,8 +276,9 @@ class Engines:
         if ended.timed_out:
             raise EngineSilent(f"{engine} does not answer in time")
         if ended.code != 0:
-            # `docker run` ends each error with a line about its help.
-            said = ended.stderr.decode(errors="replace").partition("\n\nRun ")[0].strip().rpartition("\n")[2]
+            lines = ended.stderr.decode(errors="replace").strip().splitlines() or [""]
+            # These verbs give the cause first, and end with a summary or a hint.
+            said = lines[0 if engine == DOCKER and words[0] in ("start", "run") else -1]
             raise EngineError(f"{engine} {words[0]} has failed: {said}")
         return ended.stdout.decode(errors="replace").strip()
 

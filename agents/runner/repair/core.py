@@ -157,8 +157,8 @@ class Upkeep:
                 )
             try:
                 await engines.change([each], "start")
-            except EngineError:  # It then counts as another crash.
-                is_due = may_try and cared.project.note_refusal(each)
+            except EngineError as error:  # It then counts as another crash.
+                is_due = cared.project.note_refusal(each, str(error)) and may_try
                 if is_due and (why := await self._runner.containers.engines(TRIAL_S).try_out(each)):
                     return f"this node can start neither {each.name} nor a trial container: {why}"
         return ""

@@ -55,7 +55,7 @@ class ProjectWatch:
         self._since_s: dict[object, float] = {}
         self._lasting: set[object] = set()
         self._stopped: set[tuple[str, float]] = set()
-        self._refused: set[tuple[str, float]] = set()
+        self._refused: dict[tuple[str, float], str] = {}
         self._were_healthy: set[str] = set()
         self._crashes: dict[str, list[float]] = {}
         self._attempts: dict[str, int] = {}
@@ -70,10 +70,10 @@ class ProjectWatch:
     def note_stop(self, container: Container) -> None:
         self._stopped.add(_run_of(container))
 
-    def note_refusal(self, container: Container) -> bool:
+    def note_refusal(self, container: Container, why: str) -> bool:
         """Note that Docker has not started a container. Return whether that has happened before since its last run."""
         is_repeated = _run_of(container) in self._refused
-        self._refused.add(_run_of(container))
+        self._refused[_run_of(container)] = why
         return is_repeated
 
     def judge(self, found: Sequence[Container], duties: Mapping[str, Duty], now_s: float) -> Outcome:
@@ -89,7 +89,7 @@ class ProjectWatch:
                 (self._of_running if each.running else self._of_ended)(outcome, each, duty, now_s)
         self._since_s = {key: each for key, each in self._since_s.items() if key in self._lasting}
         self._stopped &= (runs := set(map(_run_of, found)))
-        self._refused &= runs
+        self._refused = {run: why for run, why in self._refused.items() if run in runs}
         return outcome
 
     def _has_lasted(self, condition: object, now_s: float) -> float:
@@ -99,6 +99,11 @@ class ProjectWatch:
 
     def _list_crashes(self, container: Container, now_s: float) -> list[float]:
         return [at for at in self._crashes.get(container.id, ()) if at > now_s - WINDOW_S]
+
+    def _describe_crashes(self, container: Container) -> str:
+        if why := self._refused.get(_run_of(container)):
+            return f"its container {container.name} has ended, and cannot start again: {why}"
+        return f"its container {container.name} has ended {MAX_CRASHES} times in {WINDOW_S // 60} minutes"
 
     def _of_running(self, outcome: Outcome, container: Container, duty: Duty, now_s: float) -> None:
         name = container.name
@@ -110,7 +115,7 @@ class ProjectWatch:
             if duty.can_fail and container.id in self._were_healthy:
                 outcome.add(name, f"the health check of its container {name} fails", duty, is_grave=True)
         elif len(self._list_crashes(container, now_s)) >= MAX_CRASHES:
-            outcome.add(name, _describe_crashes(container), duty)
+            outcome.add(name, self._describe_crashes(container), duty)
 
     def _of_ended(self, outcome: Outcome, container: Container, duty: Duty, now_s: float) -> None:
         name, down_s = container.name, self._has_lasted(_run_of(container), now_s)
@@ -125,7 +130,7 @@ class ProjectWatch:
         elif down_s < RESTART_S:  # A person may restart it, or let Compose replace it.
             outcome.is_in_doubt = True
             if len(self._list_crashes(container, now_s)) >= MAX_CRASHES:
-                outcome.add(name, _describe_crashes(container), duty)
+                outcome.add(name, self._describe_crashes(container), duty)
         elif _run_of(container) in self._stopped:
             outcome.add(name, f"its container {name} has been stopped by hand", duty)
         elif duty.policy == "no" or 0 < duty.attempts <= self._attempts.get(container.id, 0):
@@ -137,7 +142,7 @@ class ProjectWatch:
         # Success is no crash, unless the container was to serve a port.
         crashes = self._list_crashes(container, now_s) + [now_s] * bool(container.exit_code or container.ports)
         if len(crashes) >= MAX_CRASHES:
-            outcome.add(container.name, _describe_crashes(container), duty, is_grave=True)
+            outcome.add(container.name, self._describe_crashes(container), duty, is_grave=True)
             was_steady = container.ended_s - container.started_s >= STEADY_S and _run_of(container) not in self._refused
             if duty.can_fail or (down_s < BACKOFF_S and not was_steady):
                 return
@@ -166,7 +171,3 @@ def _run_of(container: Container) -> tuple[str, float]:
 
 def _is_done(container: Container, duty: Duty) -> bool:
     return not container.exit_code and duty.policy not in LASTING
-
-
-def _describe_crashes(container: Container) -> str:
-    return f"its container {container.name} has ended {MAX_CRASHES} times in {WINDOW_S // 60} minutes"

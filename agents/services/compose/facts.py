@@ -172,6 +172,8 @@ class Host:
     survey: Survey = field(default_factory=Survey)
     containers: Mapping[str, str] = frozendict()
     """The state of each container, in words."""
+    working: Sequence[str] = ()
+    """The containers of recorded services that run steadily and are not unhealthy, or have ended with success."""
     restarting: Sequence[str] = ()
     private: Sequence[str] = ()
     """The places with data that cannot follow, because they are in a container's layer."""

@@ -10,6 +10,7 @@ import pwd
 import shutil
 import socket
 import sys
+import time
 from collections.abc import Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -24,6 +25,7 @@ from agents.runner.containers import boot_guard, duties
 from agents.runner.containers.container_names import DOCKER
 from agents.runner.containers.engine import Container
 from agents.runner.host import StepError, run
+from agents.runner.repair.projects import STEADY_S
 from agents.services.compose import (
     agreement,
     checks,
@@ -141,10 +143,18 @@ def _add_containers(host: Host, containers: Sequence[Json], found: Record | None
         port=settings.port if settings else 0,
         keeper=settings.keeper_name if settings else "",
         containers=docker.read_states(containers),
+        working=[each.name for each in own if found and each.service in found.duties and _works(each)],
         restarting=[each.name for each in own if each.starts_at_boot],
         listens=sorted({place for each in own for place in each.ports}),
         stop_s=facts.LEAST_STOP_S + sum(each["Config"].get("StopTimeout") or GRACE_S for each in containers),
     )
+
+
+def _works(container: Container) -> bool:
+    if not container.running:
+        return container.started_s > 0 and not container.exit_code
+    is_steady = container.ended_s <= 0 or time.time() - container.started_s >= STEADY_S  # It may be in a loop.
+    return is_steady and container.health != "unhealthy"
 
 
 def _add_survey(host: Host, order: Order, containers: Sequence[Json], found: Record | None) -> Host:

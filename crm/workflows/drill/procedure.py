@@ -113,6 +113,9 @@ class _Procedure:
         self._lease: Lease | None = None
         self._renewal = 0.0
         self._interrupted = False
+        self._units = [unit_name(each.type) for each in drill.subject.leaves(before)]
+        self._containers = compose.list_working(target, drill.home, self._units)
+        """Those of Compose projects that work before the drill. No client may notice the loss of one behind a proxy."""
 
     def run(self) -> Result:
         back = None
@@ -253,7 +256,7 @@ class _Procedure:
             proof = examination.proof(self._target, state, node, asked)
             if proof.failures:
                 self._silent_s[node] = time.monotonic() - began
-            return " ".join(proof.failures)
+            return " ".join(proof.failures) or compose.find_failing(self._target, node, self._units, self._containers)
 
         def staying() -> str:
             self._look(node)
@@ -273,8 +276,7 @@ class _Procedure:
         outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
         is_client = any(each.is_a_clients for each in asked)
         visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
-        units = (unit_name(each.type) for each in self._subject.leaves(self._look(node)))
-        visit = replace(visit, containers=compose.describe_containers(self._target, node, self._name, units))
+        visit = replace(visit, containers=compose.describe_containers(self._target, node, self._name, self._units))
         return replace(visit, passed=proof.passed, untested=untested, is_asked=is_client or bool(proof.passed))
 
     def _look(self, node: str = "") -> ClusterState:

@@ -68,7 +68,11 @@ def test_among_neighbours_neither_bad_health_nor_a_removal_is_a_fault():
 
 def test_only_the_second_refusal_of_a_start_calls_for_a_trial():
     watch, later = ProjectWatch(), replace(APP, started_s=200)
-    assert [watch.note_refusal(each) for each in (APP, APP, later)] == [False, True, False]
+    assert [watch.note_refusal(each, "no file") for each in (APP, APP, later)] == [False, True, False]
+    outcomes = [
+        watch.judge([replace(APP, running=False, exit_code=1)], {"app": Duty("always")}, at) for at in range(30)
+    ]
+    assert outcomes[-1].troubles[APP.name].endswith("cannot start again: no file")
 
 
 @pytest.mark.parametrize("ended", [{"ports": (("", 80),)}, {"ended_s": 101 + JOB_S}])
