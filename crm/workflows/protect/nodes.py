@@ -1,8 +1,9 @@
 """Lets the nodes run the steps of `agents.services.units`."""
 
 from collections.abc import Iterable, Mapping, Sequence
-from dataclasses import dataclass
-from typing import Any
+from dataclasses import dataclass, replace
+from itertools import batched
+from typing import Any, Final
 
 from lxml.etree import _Element
 
@@ -19,6 +20,9 @@ from crm.workflows.driver.plan import Action
 from crm.workflows.protect.service import staying
 from crm.workflows.steps.orders import Application, Order
 from crm.workflows.wizards.recipes import WizardError
+
+AT_ONCE: Final = 5
+"""So many units with containers can be inspected in the time of one step, also on a busy node."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,14 +54,17 @@ class Survey:
 
 def survey(target: Target, state: ClusterState, units: Iterable[str], ip: str = "") -> Survey:
     """Inspect all members. Raise ApiError if one that is online cannot answer."""
-    members, order = [node for node in state.nodes if not node.is_remote], Application(tuple(units), ip=ip)
+    members, asked = [node for node in state.nodes if not node.is_remote], tuple(units)
     online = [node.name for node in members if node.online and not node.unclean]
-    machines = {node: Machine.of(call(target, "application.inspect", node, "inspect", order)) for node in online}
+    machines = {node: inspect(target, node, asked, ip) for node in online}
     return Survey(machines, tuple(node.name for node in members if node.name not in online))
 
 
-def inspect(target: Target, node: str, units: Iterable[str]) -> Machine:
-    return Machine.of(call(target, "application.inspect", node, "inspect", Application(tuple(units))))
+def inspect(target: Target, node: str, units: Iterable[str], ip: str = "") -> Machine:
+    first, *more = list(batched(units, AT_ONCE, strict=False)) or [()]
+    orders = (Application(first, ip=ip), *map(Application, more))
+    found = [Machine.of(call(target, "application.inspect", node, "inspect", each)) for each in orders]
+    return replace(found[0], units={name: unit for each in found for name, unit in each.units.items()})
 
 
 def ask(target: Target, node: str, checks: Iterable[str]) -> dict[str, str]:
