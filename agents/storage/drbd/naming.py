@@ -10,6 +10,7 @@ before its first probe of DRBD. Its host name changes then, and again whenever a
 import os
 import socket
 from collections.abc import Collection
+from contextlib import suppress
 from dataclasses import replace
 from pathlib import Path
 
@@ -19,7 +20,7 @@ from agents.storage.drbd import disks, records, settings
 from agents.storage.drbd.facts import Order
 from agents.storage.drbd.records import Record
 
-HOSTNAME = Path("/etc/hostname")
+HOSTNAME, HOSTS = Path("/etc/hostname"), Path("/etc/hosts")
 
 
 def rename_peer(order: Order) -> None:
@@ -42,8 +43,21 @@ def follow(record: Record, own: str, members: Collection[str]) -> None:
             raise StepError(f"its settings are for {' and '.join(names)}, and this node is {own}")
         records.save(record := replace(_rewrite(record, former[0], own), was_renamed=True))
     if record.was_renamed and os.uname().nodename != own:
+        _add_alias(os.uname().nodename, own)
         durable.write(HOSTNAME, f"{own}\n")
         socket.sethostname(own)
+
+
+def _add_alias(old: str, new: str) -> None:
+    """Let the new host name resolve like the former one. sudo and mail servers wait or fail without that."""
+    with suppress(FileNotFoundError):
+        lines = [each.partition(b"#") for each in HOSTS.read_bytes().split(b"\n")]
+        if not any(new.encode() in entry.split() for entry, _, _ in lines):
+            whole = (
+                (entry.rstrip() + f" {new} ".encode() if old.encode() in entry.split() else entry) + sign + rest
+                for entry, sign, rest in lines
+            )
+            durable.write_atomically(HOSTS.resolve(), b"\n".join(whole), mode=0o644)
 
 
 def _rewrite(record: Record, old: str, new: str) -> Record:

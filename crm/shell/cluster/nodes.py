@@ -123,9 +123,9 @@ def rename(
     _check_change(shell, operation="rename", name=node, new_name=name, force=bool(absent))
     lost, named = _cost(shell, node, force=force)
     leaves = f" It leaves the cluster for that. {lost or MOVES}" if _is_member(shell, node) else ""
-    has_volume = bool(volumes.list_volumes(shell.session.query_cib(), node))
-    host = f" Its host name becomes {name}, too, because DRBD needs that." if has_volume else ""
-    if not shell.sure(f"Rename {node}?{leaves}{host}", force, cost=lost):
+    if volumes.list_volumes(shell.session.query_cib(), node):
+        shell.say(f"{node} has a volume. So at its next start it gets the host name {name}, also in its /etc/hosts")
+    if not shell.sure(f"Rename {node}?{leaves}", force, cost=lost):
         return
     risks.record(shell.live, named)
     able = {each["id"]: each["check"] for each in shell.live.call_patiently("fencing.devices", target=node)["devices"]}
@@ -142,8 +142,6 @@ def rename(
                 shell.warn(f"{text} still says {node}: change it if it means this node")
     shell.say(f"the nodes are now {_named(answer)}")
     _say_absent(shell, absent)
-    if has_volume:
-        shell.say(f"at its next start, it gets the host name {name}; put that into its /etc/hosts, too")
     if renaming.has_pills(shell.session.query_cib()):
         shell.say(f"no poison pill reaches {name} until you type there:  systemctl restart vigil-sbd")
     if answer.get("left"):

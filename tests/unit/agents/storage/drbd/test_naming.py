@@ -20,6 +20,8 @@ def host(tmp_path, monkeypatch):
     for name in ("HOME", "RUN", "DRBD"):
         monkeypatch.setattr(records, name, tmp_path / name)
     monkeypatch.setattr(naming, "HOSTNAME", tmp_path / "hostname")
+    monkeypatch.setattr(naming, "HOSTS", tmp_path / "hosts")
+    naming.HOSTS.write_text("127.0.1.1 n1.example n1 # zeta\n10.0.0.2 n10\n")
     monkeypatch.setattr(os, "uname", lambda: made)
     monkeypatch.setattr(socket, "sethostname", lambda name: setattr(made, "nodename", name))
     monkeypatch.setattr(disks, "is_version_9", lambda: False)
@@ -43,6 +45,7 @@ def test_a_renamed_node_keeps_its_id_and_gets_the_host_name_after_each_boot(host
         assert host.nodename == "zeta"
         assert_ids(zeta=0, n10=1)
     assert naming.HOSTNAME.read_text() == "zeta\n"
+    assert naming.HOSTS.read_text() == "127.0.1.1 n1.example n1 zeta # zeta\n10.0.0.2 n10\n"
 
 
 def test_the_peer_learns_the_name_also_from_a_repeated_command(host):
