@@ -25,8 +25,8 @@ def perform(step: str, job: Mapping[str, Any]) -> Mapping[str, Any]:
     elif step in ("adopt", "remove"):
         {"adopt": setup.adopt, "remove": setup.remove}[step](order.parts)
     else:
-        for each in order.parts:
-            {"fetch": setup.fetch, "pause": setup.pause, "resume": setup.resume}[step](each)
+        for part in order.parts:
+            {"fetch": setup.fetch, "pause": setup.pause, "resume": setup.resume}[step](part)
     return {}
 
 
