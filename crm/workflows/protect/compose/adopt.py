@@ -244,13 +244,7 @@ def _without(needs: NeedsRequest, service: str) -> NeedsRequest:
 
 def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
     states = {each.name: each.online and not each.unclean for each in state_in(cib).nodes if not each.is_remote}
-    hosts = {
-        node: nodes.inspect(target, node, Order(folder=wish.folder, ip=wish.service.ip))
-        for node in states
-        if states[node]
-    }
-    if older := [too_old(node) for node, each in hosts.items() if each.is_older]:
-        raise refusal(wish.folder, older)
+    hosts = _ask_nodes(target, [node for node in states if states[node]], wish)
     home, asked = _find_home(hosts, wish.folder)
     elsewhere = [each for node, host in hosts.items() if node != home for each in host.projects]
     chosen = members.choose(cib, wish.service, asked, hosts[home].projects, elsewhere)
@@ -275,6 +269,14 @@ def _decide(target: Target, cib: _Element, wish: ComposeRequest) -> SetUp:
     ]
     _check_spare(target, chosen.name, projects, lacks)
     return SetUp(chosen, projects, lacks)
+
+
+def _ask_nodes(target: Target, online: Sequence[str], wish: ComposeRequest) -> dict[str, Host]:
+    """Raise WizardError if a node is too old for this command."""
+    hosts = {node: nodes.inspect(target, node, Order(folder=wish.folder, ip=wish.service.ip)) for node in online}
+    if older := [too_old(node) for node, each in hosts.items() if each.is_older]:
+        raise refusal(wish.folder, older)
+    return hosts
 
 
 def _survey(target: Target, home: str, taken: Sequence[Neighbour], ip: str, followed: Sequence[str]) -> list[Host]:
