@@ -138,7 +138,6 @@ OWN_DEADLINES = {
     "agents.services.webserver": "It runs as a file, with only the standard library.",
     "agents.network.probe_port": "It runs for ever.",
     "agents.network.routing.address": "Likewise.",
-    "agents.services.compose.keeper": "Likewise.",
     "agents.storage.drbd.mounts": "It has no limit, and only gets harsher.",
     "agents.storage.drbd.maintenance": "Progress moves the deadline.",
     "crm.workflows.drill.procedure": "Likewise.",
