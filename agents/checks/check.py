@@ -10,8 +10,8 @@ from typing import Any, Final
 from agents.checks.problem import HostProblem, Unmet
 from agents.common.foreign_text import written_path
 
-_CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/")
-_PLACES: Final = ("written", "chosen", "follows", "dispensable", "generated")
+_CONFIGURATION: Final = ("/etc/", "/run/systemd/", "/run/libvirt/qemu/", "/var/lib/dpkg/status", "/var/lib/rpm/")
+_PLACES: Final = ("written", "chosen", "follows", "dispensable", "generated", "read")
 _BY_PATH: Final = ("files", "settings", "contents", "unordered")
 MADE_AT_START: Final = ("/run", "/tmp", "/dev/shm")
 SCRIPTS: Final = (".py", ".sh", ".js", ".mjs", ".jar", ".rb", ".pl", ".php", ".dll")
@@ -118,6 +118,10 @@ class Result:
     """The folder of a project that `crm protect --compose` has taken over."""
     runs_s: Sequence[int] = ()
     """The last and the next run of a timer, in seconds since 1970. 0: there is none."""
+    versions: Mapping[str, str] = frozendict()
+    """Those of the packages that have the application itself."""
+    read: Sequence[str] = ()
+    """The files in /etc that the unit was seen to read. The other nodes compare them, too."""
     has_tried_start: bool = False
     """It has started the server on trial. That can depend on any file, so the check is never skipped."""
 

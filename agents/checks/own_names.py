@@ -2,7 +2,8 @@
 
 Theory of operation. The name counts only as a value of its own, as in `node = n1`. With a domain it is usually the name
 by which clients know the service, and in a path it names a file that keeps that name. A host that is called after its
-job, such as `mail`, has no name that could be told from the other words. Comments do not count.
+job, such as `mail`, has no name that could be told from the other words. Comments do not count, and neither does
+a line that names the machine as the server of a database or the like. That server does not move.
 """
 
 import ipaddress
@@ -19,7 +20,10 @@ _COMMON: Final = re.compile(
     r"admin|app|backup|cloud|data|db|debian|default|dev|dns|docker|files|ftp|git|home|host|ldap|linux|local(host)?"
     r"|mail|main|master|media|mysql|node|primary|prod|proxy|root|router|server|smtp|storage|test|ubuntu|web|wiki|www"
 )
-_COMMENT: Final = re.compile(r"\s*(#|;|//)")
+_KEPT: Final = re.compile(
+    r"(?i)\s*(#|;|//)|(?!.*(listen|bind))(.*?\W|.*?_)?(db|database|dsn|jdbc|(my|pg|postgre)sql|postgres|pg|mariadb|redis"
+    r"|memcached?|mongo|amqp|(ldap|smtp|imap)s?(://|_?(host|server))|(proxy|fastcgi)_?pass|upstream|backend|relay|remote)"
+)
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,7 +64,7 @@ class Identity:
 
 
 def _is_private(link: Mapping[str, str]) -> bool:
-    return link.get("ifname", "").startswith(("docker", "br-", "virbr", "podman", "cni"))
+    return link.get("ifname", "").startswith(("docker", "br-", "virbr", "podman", "cni", "vigil"))
 
 
 def is_named(text: str, words: Iterable[str]) -> bool:
@@ -80,7 +84,7 @@ def translate(text: str, words: Mapping[str, str]) -> str:
         indent = len(line) - len(line.lstrip())
         return line[:indent] + pattern.sub(lambda found: words[found[0]], line[indent:])
 
-    return "".join(each if _COMMENT.match(each) else of_line(each) for each in text.splitlines(keepends=True))
+    return "".join(each if _KEPT.match(each) else of_line(each) for each in text.splitlines(keepends=True))
 
 
 def _as_value(name: str) -> str:

@@ -46,6 +46,7 @@ class Unmet(StrEnum):
     NO_MIGRATION = "no-migration"
     NODES_DIFFER = "nodes-differ"
     FILES_DIFFER = "files-differ"
+    VERSIONS_DIFFER = "versions-differ"
     DISK_LOW = "disk-low"
     DISK_FULL = "disk-full"
     NO_ANSWER = "no-answer"

@@ -14,6 +14,7 @@ from typing import Final
 END_OF_MOVES: Final = "a move that ends by itself"
 LISTEN_ON_LINKS: Final = "the word cluster in listen"
 SECURING: Final = "crm cluster secure"
+TUNNEL: Final = "a tunnel between members"
 
 SINCE: Final[Mapping[str, str]] = {
     END_OF_MOVES: "0.7.0",
@@ -21,6 +22,7 @@ SINCE: Final[Mapping[str, str]] = {
     "ocf:vigil:DNSName resolvers": "0.7.0",
     LISTEN_ON_LINKS: "0.7.0",
     SECURING: "0.7.0",
+    TUNNEL: "0.7.0",
     "ocf:vigil:MariaDB tls": "0.7.0",
     "ocf:vigil:PostgreSQL tls": "0.7.0",
     "ocf:vigil:Replication listen": "0.7.0",

@@ -39,6 +39,7 @@ class Code(StrEnum):
     ADDRESS_MISROUTED = "address-misrouted"
     CONDITION_UNMET = "condition-unmet"
     NODES_DIFFER = "nodes-differ"
+    VERSIONS_DIFFER = "versions-differ"
     DISK_SPACE = "disk-space"
     DISK_FULL = "disk-full"
     CHECK_OVERDUE = "check-overdue"
@@ -193,6 +194,7 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.ADDRESS_MISROUTED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.CHECK, becomes=(Code.PROVIDER_UNUSABLE,)),
     Code.CONDITION_UNMET: _failover(Evidence.CHECK, After.DISK, becomes=_BAD_SPARE, incidental=True),
     Code.NODES_DIFFER: _failover(Evidence.CHECK, patience=Patience.LONG, incidental=True),
+    Code.VERSIONS_DIFFER: _failover(Evidence.CHECK, patience=Patience.LONG, incidental=True),
     Code.DISK_SPACE: Row(Impact.OTHER, Heading.DISKS, Evidence.CHECK, check="room", becomes=(Code.DISK_FULL,)),
     Code.DISK_FULL: Row(Impact.DATA, Heading.DISKS, Evidence.CHECK, check="room", becomes=(Code.DISK_FULL,)),
     Code.CHECK_OVERDUE: _unknown(Heading.CHECKS, Evidence.CHECK, After.DISK),

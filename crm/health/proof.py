@@ -21,7 +21,7 @@ from typing import Final
 from agents.common.foreign_text import command_line
 from agents.common.net.health_check import port_of, url_of
 from agents.common.secrecy import STASHED, covered, values_in
-from crm.health.checks.client_answers import FIRST_RANDOM_PORT
+from crm.health.checks.client_answers import RANDOM_PORTS
 from crm.health.protocols import DISCOVERY_PORTS, DNS, TCP, UDP, Protocol, Socket, advise_check, name_ports
 from crm.policy.reasons.words import listed
 
@@ -108,7 +108,7 @@ def judge(evidence: Evidence) -> Proof:
 
 
 def _public(sockets: Iterable[Socket]) -> list[Socket]:
-    return [each for each in sockets if not each.is_local and each.port < FIRST_RANDOM_PORT]
+    return [each for each in sockets if not each.is_local and each.port not in RANDOM_PORTS]
 
 
 def _reached(sockets: Iterable[Socket], ips: Sequence[str]) -> list[Socket]:

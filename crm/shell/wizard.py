@@ -11,7 +11,7 @@ from crm.shell import changes, loading, reading, run_workflow
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell
 from crm.workflows.driver.plan import Report, Work
-from crm.workflows.protect import wizards
+from crm.workflows.protect import preparing, wizards
 from crm.workflows.wizards import plans
 from crm.workflows.wizards.recipes import Recipe
 
@@ -28,7 +28,7 @@ def statements(shell: Shell, recipe: Recipe, values: Mapping[str, str]) -> str:
         return plans.of_statements(reading.current(shell).root, recipe, values).text
     if not recipe.is_database:
         return wizards.add_statements(recipe, values).fill(values)  # It needs no session.
-    work = plans.plan(shell.live, recipe, values)
+    work = preparing.plan_wizard(shell.live, recipe, values)
     for step in work.steps:
         shell.warn(step)
     return work.text
@@ -51,7 +51,7 @@ def run(shell: Shell, recipe: Recipe, values: Mapping[str, str], source: str, mo
         if request:
             work = wizards.plan(target, configuration, request)
             return replace(work, text=configuration.text(sorted(configuration.changed_ids())))
-        work = plans.plan(target, recipe, values, mode)
+        work = preparing.plan_wizard(target, recipe, values, mode)
         if work.edit:
             work.edit(configuration.root)
         return work

@@ -20,7 +20,8 @@ OVERFLOW: Final = -1
 """It stands in place of a descriptor where the kernel has dropped events."""
 _CLOSE_ON_EXEC, _NONBLOCK = 0x1, 0x2
 _ADD, _REMOVE, _MOUNT, _IGNORED, _ALSO_AFTER_MODIFY, _FLUSH, _FILE_SYSTEM = 0x1, 0x2, 0x10, 0x20, 0x40, 0x80, 0x100
-_CLOSE_WRITE, _OPEN = 0x8, 0x20
+_DONT_FOLLOW: Final = 0x4
+_CLOSE_WRITE, _CLOSE_NOWRITE, _OPEN = 0x8, 0x10, 0x20
 _AT_FDCWD: Final = -100
 _EVENT_INTS, _DESCRIPTOR, _PID = 6, 4, 5
 """struct fanotify_event_metadata has the size of six ints."""
@@ -39,6 +40,11 @@ def watch_file_system(group: int, point: str) -> None:
 def watch_opens(group: int, point: str) -> None:
     """Report each file that is opened through this one mount. Its copies in other mount namespaces do not count."""
     _mark(group, _ADD | _MOUNT, point, _OPEN)
+
+
+def watch_reads(group: int, file: str) -> None:
+    """Report each time that one file is closed without having been open for writing."""
+    _mark(group, _ADD | _DONT_FOLLOW, file, _CLOSE_NOWRITE)
 
 
 def ignore_mount(group: int, point: str) -> None:

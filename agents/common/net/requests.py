@@ -6,8 +6,10 @@ A monitor starts Python for each question, so this module defines no dataclasses
 import os
 import subprocess
 from collections.abc import Iterator, Mapping, Sequence
-from contextlib import closing, contextmanager
+from contextlib import closing, contextmanager, suppress
 from typing import Final
+lazy import hashlib
+lazy import socket
 lazy import ssl
 lazy import struct
 lazy from http import client
@@ -44,6 +46,15 @@ def page(server: tuple[str, int], host: str, path: str, timeout_s: float, *, tls
                 yield answer
     except client.HTTPException as error:
         raise OSError(problem_of(error, timeout_s)) from error
+
+
+def fingerprint(server: tuple[str, int], timeout_s: float) -> str:
+    """Return the SHA-256 of the certificate that a server shows; "" if it speaks no TLS."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    with suppress(OSError), socket.create_connection(server, timeout_s) as plain, context.wrap_socket(plain) as tls:
+        return hashlib.sha256(tls.getpeercert(binary_form=True) or b"").hexdigest()
+    return ""
 
 
 def wrong_status(answer: HTTPResponse, good: Sequence[tuple[int, int]] = ()) -> str:

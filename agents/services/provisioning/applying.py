@@ -154,7 +154,8 @@ class Writer:
 
     @cached_property
     def _words(self) -> dict[str, str]:
-        return self._manifest.identity.towards(Identity.read(" ".join(self._manifest.units)))
+        manifest = self._manifest
+        return manifest.identity.towards(Identity.read(" ".join(manifest.units), manifest.shared))
 
 
 class Installation:

@@ -22,7 +22,7 @@ from urllib.parse import quote
 from agents.common.linux import durable
 from agents.services.provisioning import files
 from agents.services.provisioning.manifest import File, Kind, Manifest, Use
-from agents.services.units import trust
+from agents.services.units.node_files import is_of_the_node
 from agents.storage.mirror.scope import is_within
 
 APART: Final = "apart"
@@ -172,7 +172,7 @@ def present_settings(manifest: Manifest) -> set[str]:
     """Return the paths that this node has in the places of a manifest's settings."""
 
     def skips(path: str) -> bool:
-        return trust.is_of_the_node(path) or any(is_within(path, each) for each in manifest.skipped)
+        return is_of_the_node(path) or any(is_within(path, each) for each in manifest.skipped)
 
     inside = (path for top in manifest.folders for path in files.walk(top, Use.SETTING, skips))
     return set(filter(os.path.lexists, (*inside, *(each.path for each in manifest.used_as(Use.SETTING)))))

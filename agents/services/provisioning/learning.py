@@ -34,6 +34,7 @@ from agents.services.provisioning.catalog import Catalog, Installed
 from agents.services.provisioning.manifest import File, Kind, Manifest, Package, Role, Subject, Use
 from agents.services.units import cron_jobs, dispensable, inspection, trust
 from agents.services.units.facts import CRON_FILE, is_cron_unit
+from agents.services.units.node_files import is_of_the_node
 from agents.services.units.rights import account_of, name_of
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
@@ -84,6 +85,7 @@ def learn(subject: Subject, wanted: Callable[[Sequence[str]], Collection[str]] =
         processor=os.uname().machine,
         packages=packages,
         programs=tuple(programs),
+        refused=tuple(each for each in made.refused if not catalog.owners(os.path.realpath(each))),
         helpers=tuple(found.helpers),
         upkeep=tuple(each for each in upkeep if each not in made.units and _is_enabled(each)),
     )
@@ -183,6 +185,7 @@ class _Search:
             files=tuple(found),
             folders=tuple(sorted(self._folders)),
             skipped=self._skipped,
+            shared=self._subject.shared,
             refused=tuple(sorted(self._refused - self._files.keys())),
         )
 
@@ -238,7 +241,7 @@ class _Search:
 
     def _is_setting(self, path: str) -> bool:
         is_other = _OF_THE_SYSTEM.match(f"{path}/") or dispensable.VOLATILE.match(path) or path.startswith("/var/log/")
-        return not (is_other or OF_MANY.fullmatch(path) or trust.is_of_the_node(path) or self._skips(path))
+        return not (is_other or OF_MANY.fullmatch(path) or is_of_the_node(path) or self._skips(path))
 
     def _add_tree(self, application: _Application, top: str, *, is_chosen: bool) -> None:
         for path in files.walk(top, Use.SETTING, lambda each: not self._is_setting(each)):

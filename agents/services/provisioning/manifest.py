@@ -147,6 +147,8 @@ class Manifest:
     """The units that each node runs for itself, and without which the service cannot work, such as php-fpm."""
     upkeep: tuple[str, ...] = ()
     """The timers of other packages, and cron. They start at the next boot."""
+    shared: tuple[str, ...] = ()
+    """The addresses that move, and so belong to no machine."""
 
     def text(self) -> str:
         return json.dumps(asdict(self))

@@ -8,12 +8,13 @@ from typing import Any, Final
 
 from agents.checks.port_probe import CLOSED, MAX_TRIED, knock
 from agents.checks.step_program import serve
-from agents.common.net import health_check
+from agents.common.net import health_check, requests
 from agents.runner.host import StepError
 from agents.services.units import address, cron_jobs, dns_query, handover, inspection
-from agents.services.units.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, Address, Machine, Order
+from agents.services.units.facts import DNS_CHECK, DNS_PORT, PORT_CHECK, TLS_CHECK, Address, Machine, Order
 lazy from agents.services.units.discovery import belongings  # The other steps start sooner without it.
 
+_HANDSHAKE_S: Final = 5
 _CHANGES: Final = {
     "reserve": handover.reserve,
     "cancel": handover.cancel,
@@ -26,6 +27,8 @@ _CHANGES: Final = {
 def _ask(check: str, ip: str) -> str:
     if check.startswith(PORT_CHECK) and (port := check.removeprefix(PORT_CHECK)).isdecimal():
         return CLOSED.get(knock(socket.SOCK_STREAM, "", ip, int(port) & 0xFFFF), "")
+    if check.startswith(TLS_CHECK) and (port := check.removeprefix(TLS_CHECK)).isdecimal():
+        return requests.fingerprint((ip, int(port) & 0xFFFF), _HANDSHAKE_S)
     return dns_query.sender(ip, DNS_PORT) if check == DNS_CHECK else health_check.problem(check)
 
 

@@ -21,7 +21,7 @@ from agents.runner.host import has_systemd
 from agents.runner.systemd.triggers import aliases
 from agents.services.compose.checks import add_report
 from agents.services.units import address as addresses
-from agents.services.units import containers, cron_jobs, inspection, sockets
+from agents.services.units import containers, cron_jobs, inspection, packages, sockets
 from agents.services.units.facts import Place, Unit, is_cron_unit
 from agents.services.units.settings import UnitSettings
 from agents.services.units.state_folders import State
@@ -94,10 +94,12 @@ def _of_application(check: Check, found: Unit, family: Sequence[inspection.Prope
     observer = check.given.get("observer", {})
     noted = ledger.of_units(observer.get("ledger", ""), [check.given["unit"]])
     state = State(application, followed, map(unescape_path, check.given.get("foreign", ())), noted)
-    state.complete_settings(check.given.get("read", ()))
+    state.complete_settings(map(unescape_path, check.given.get("read", ())))
     result = config_test.judged(check, notes, application.settings, application.test, comes_later)
     application.hand_over_pid_file()
     result = _with_replaced(result, application)
+    watched = {**result.stamps, **stamps(*packages.DATABASES if application.versions else ())}
+    result = replace(result, versions=application.versions, read=noted.read, stamps=watched)
     if check.given["cloned"]:  # Each copy has its own state.
         return result
     places = state.places()
@@ -149,7 +151,7 @@ def _without_right(state: State, followed: Sequence[str]) -> Iterator[HostProble
             continue
         users = " and ".join(place.chosen_by)
         cause = f"the cluster copies {place.path} and {place.why}, but the user {users} may not write there"
-        remedy = "unless you have chosen this folder yourself, take it out with --no-folder. See"
+        remedy = "if the service has no data there, take it out with --no-folder. Otherwise accept this finding. See"
         yield HostProblem(Unmet.NO_RIGHT, cause, remedy, "crm help guide/checks", place.path)
 
 

@@ -13,6 +13,10 @@ ENDLESS_S: Final = 3600
 DNS_PORT: Final = 53
 DNS_CHECK: Final = "dns:"
 """For this check, the step `ask` returns who answers DNS at `Order.ip`."""
+TLS_CHECK: Final = "tls://"
+"""For this and a port, `ask` returns the SHA-256 of the certificate at `Order.ip`, or "". A node of 0.6.0 fails."""
+UNFINISHED: Final = "preparing"
+"""The item of the obstacle of a unit whose installation has not ended."""
 PORT_CHECK: Final = "port:"
 """For this and a port, `ask` returns how a firewall closes it at `Order.ip`."""
 CRON_PREFIX: Final = "cron-of-"

@@ -31,7 +31,7 @@ from agents.runner.systemd.units import DROP_INS, is_idle, is_started, overridde
 from agents.runner.systemd.watch import awaits_restart, rests
 from agents.runner.unit_properties import show
 from agents.services.units import containers, sockets
-from agents.services.units.facts import ENDLESS_S, Unit
+from agents.services.units.facts import ENDLESS_S, UNFINISHED, Unit
 
 Properties = Mapping[str, str]
 _SECONDS: Final = {"us": 1e-6, "ms": 1e-3, "s": 1, "min": 60, "h": 3600, "d": 86_400, "w": 604_800}
@@ -147,7 +147,7 @@ def obstacles(name: str, unit: Properties) -> Iterator[HostProblem]:
         yield HostProblem(Unmet.NOT_NOW, cause, "repair or stop it", command_line(("systemctl", "status", unit["Id"])))
     if guard.PREPARING in unit.get("DropInPaths", ""):
         cause, again = f"the installation of {name} has not ended", command_line(("crm", "protect", name))
-        yield HostProblem(Unmet.SOFTWARE_MISSING, cause, "to finish it", again, item="preparing")
+        yield HostProblem(Unmet.SOFTWARE_MISSING, cause, "to finish it", again, item=UNFINISHED)
     yield from _missing(name, unit)
 
 

@@ -23,7 +23,8 @@ from agents.runner.systemd.parts import commands, is_interpreter
 from agents.services.units import known_programs, packages
 from agents.services.units.facts import Unit
 from agents.services.units.inspection import Properties
-from agents.services.units.trust import chosen_by_root, is_of_the_node
+from agents.services.units.node_files import is_of_the_node
+from agents.services.units.trust import chosen_by_root
 from agents.services.units.writes.places import OF_MANY
 
 MAX_SCRIPTS: Final = 50

@@ -1,4 +1,4 @@
-"""Says whether root has chosen a path in the settings of a unit, and which files belong to the node itself.
+"""Says whether root has chosen a path in the settings of a unit.
 
 Theory of operation. Root's choice begins at the unit, its package and its name. It passes on to the content of a
 folder, and to what a file includes or names, if only root can change that file and the way to it. Anything else may be
@@ -6,31 +6,13 @@ the choice of the application, which gives it no right (`agents.services.units.r
 """
 
 import os
-import re
 import stat
 from collections.abc import Iterator
 from contextlib import suppress
 from pathlib import Path
-from typing import Final
 
 from agents.checks.settings import Settings
 from agents.storage.mirror.external_links import MAX_LINKS
-
-_OF_THE_NODE: Final = re.compile(
-    r"/etc(/(ssl(/certs|/private)?|pki(/tls(/certs|/private)?)?|default|sysconfig|init\.d|pam\.d|systemd(/system)?))?"
-    r"|/etc/((host(name|s|id|\.conf)|machine-id|mailname|resolv\.conf|(passwd|group|g?shadow|sub[ug]id)-?|adjtime"
-    r"|(fs|m|crypt)tab|localtime|timezone|.*[-_](release|version)|nsswitch\.conf|gai\.conf|ld\.so\..*|services|rpc"
-    r"|protocols|locale\..*|environment|profile(\.d)?|bash.*|login\.defs|shells|nologin|sudoers(\.d)?|cron(tab|\..*)"
-    r"|vigil|corosync|drbd\..*|network|netplan|NetworkManager|dhcp/dhclient.*|apt|dpkg|dnf|yum.*|zypp|rpm|lvm|iscsi"
-    r"|security|selinux|udev|mod(probe|ules-load)\.d|sysctl\..*|alternatives|ca-certificates.*|ssh/ssh_host_.*"
-    r"|ssl/(openssl\.cnf|certs/(ca-certificates\.crt|[0-9a-f]{8}\.\d))|pki/ca-trust|pam\.d/(common-.*|other)"
-    r"|default/(locale|grub.*)|sysconfig/network.*|systemd/(network|[^/]+\.conf.*))(/.*)?)"
-)
-
-
-def is_of_the_node(path: str) -> bool:
-    """Return whether a file is the machine's and no application's. Some folders are, and have applications' files."""
-    return _OF_THE_NODE.fullmatch(path) is not None
 
 
 def follow(path: str) -> tuple[list[str], str]:

@@ -22,6 +22,7 @@ from agents.storage.mirror.scope import Scope, is_within, parent_of
 from agents.storage.mirror.tree import Entry
 
 LIMIT_S: Final = 15
+_ADD: Final = "install the application there, or add that account"
 MAX_LISTED: Final = 2000
 MAX_READ_BYTES: Final = 1 << 20
 """Larger files, and those that are not listed, are compared by size and time."""
@@ -86,7 +87,7 @@ def take_stock(scope: Scope, owners: Sequence[str] = ()) -> Stock:
                 break
     problems += _of_users(list(_in_use(scope)), databases)
     lacking = {each for pair in owners for each in tree.strangers(*pair.partition(":")[::2])}
-    problems += [_not_copied(each, f"{each} is missing, and owns some of the files") for each in sorted(lacking)]
+    problems += [_not_copied(each, f"{each} is missing, and owns some of the files", _ADD) for each in sorted(lacking)]
     points = sorted(printable(each) for each in mounts.mounted() if scope.has(each))
     texts = list(map(str, problems))
     return Stock(

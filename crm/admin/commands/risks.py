@@ -31,6 +31,7 @@ class RiskCode(StrEnum):
     REPLICA_UNKNOWN = "replica-unknown"
     STATE_LEFT_BEHIND = "state-left-behind"
     STORE_IN_MIRROR = "store-in-mirror"
+    VERSIONS_DIFFER = "versions-differ"
 
 
 @dataclass(frozen=True, slots=True)

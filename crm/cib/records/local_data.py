@@ -67,10 +67,15 @@ def forget(document: _Element, units: Collection[str]) -> None:
 def change(unit: str, record: LocalData | None) -> Operation:
     """Return the operation that stores or removes the record of one unit. Other nodes may change theirs meanwhile."""
     identity = PREFIX + hashlib.sha256(unit.encode()).hexdigest()[:12]  # An id cannot have all characters of a unit.
-    if record is None:
-        pair = f"/cib/{_PLACE}/nvpair[@id='{identity}']"
+    return change_pair(_SET, identity, PREFIX + unit, shlex.join((record.node, *record.places)) if record else None)
+
+
+def change_pair(holder_id: str, identity: str, name: str, value: str | None) -> Operation:
+    """Return the operation that stores or removes one property. Its set goes with the last one."""
+    if value is None:
+        pair = f"/cib/configuration/crm_config/{nvpairs.OPTIONS}[@id='{holder_id}']/nvpair[@id='{identity}']"
         return Operation(Kind.DELETE, xpath=f"{pair}[../nvpair[2]] | {pair}/parent::*[not(nvpair[2])]")
     section = etree.Element("crm_config")
-    holder = etree.SubElement(section, nvpairs.OPTIONS, id=_SET)
-    etree.SubElement(holder, "nvpair", id=identity, name=PREFIX + unit, value=shlex.join((record.node, *record.places)))
+    holder = etree.SubElement(section, nvpairs.OPTIONS, id=holder_id)
+    etree.SubElement(holder, "nvpair", id=identity, name=name, value=value)
     return Operation(Kind.MODIFY, xml=xml.to_text(section), scope="crm_config", allow_create=True)

@@ -12,7 +12,7 @@ from crm.cib import xml
 from crm.console.forms.cluster import node_names
 from crm.console.forms.model import Changes, Control, Field, FieldError, Form, Section, Source, below, choice, several
 from crm.workflows.driver.plan import Work
-from crm.workflows.protect import wizards
+from crm.workflows.protect import preparing, wizards
 from crm.workflows.wizards import plans, recipes
 
 
@@ -25,7 +25,8 @@ def form(source: Source) -> Form:
         try:
             if is_live and (request := wizards.read_request(recipe, values)):
                 return wizards.plan(source.target, configuration, request)
-            found = plans.plan(source.target, wizards.add_statements(recipe, values, source.cib), values)
+            plan = preparing.plan_wizard if is_live else plans.plan
+            found = plan(source.target, wizards.add_statements(recipe, values, source.cib), values)
         except ApiError as error:
             raise ValueError(error.message) from None
         statements = parse(found.text)

@@ -274,7 +274,9 @@ SENTENCES: Final[dict[str, Callable[[Record], str]]] = {
     "maintenance_ending": _maintenance_ending,
     "spare_checked": _spare_checked,
     "requested": lambda r: f"{r['by']} {r['text']}",
-    "remark": lambda r: f"{r['by']} gave a reason for {r['about']}: {r['text']}",
+    "remark": lambda r: (
+        f"{r['by']} {'noted about the' if r['about'] == 'settings' else 'gave a reason for'} {r['about']}: {r['text']}"
+    ),
     "peer_late": lambda r: f"heartbeat of {r['peer']} missed: silent for {r['silent_ms']} ms",
     "peer_deaf": lambda r: f"{r['peer']} is heard, but does not hear this node or has formed another view",
     "peer_lost": lambda r: f"{r['peer']} is lost",

@@ -32,6 +32,7 @@ from crm.daemon.methods.resources import ResourceMethods
 from crm.daemon.methods.secrets import SecretMethods
 from crm.daemon.methods.steps import StepMethods
 from crm.daemon.methods.timing import TimingMethods
+from crm.daemon.methods.tunnels import TunnelMethods
 from crm.daemon.node.assembly import Node
 
 
@@ -49,6 +50,7 @@ def register(node: Node) -> None:
     steps = StepMethods(node)
     steps.register()
     MachineMethods(node).register()
+    TunnelMethods(node).register()
     files = FileMethods(node, steps)
     keepers = KeeperMethods(node)
     measuring = ReplicationLagMethods(node)

@@ -21,7 +21,7 @@ from crm.daemon.base import clock
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.availability import Recorder
 from crm.health.availability.recorder import Onset
-from crm.health.checks.client_answers import FIRST_RANDOM_PORT, ClientAnswers, askers
+from crm.health.checks.client_answers import RANDOM_PORTS, ClientAnswers, askers
 from crm.health.checks.firewalls import Door, Firewalls
 from crm.health.checks.silences import Silence, SilenceWatch
 
@@ -128,7 +128,7 @@ class ClientChecks:
             for key in keys
             for each in self._board.results(key, (home,))
             for host, port in each.listens
-            if host in ("", check.given["ip"]) and port < FIRST_RANDOM_PORT and port not in each.forwarded
+            if host in ("", check.given["ip"]) and port not in RANDOM_PORTS and port not in each.forwarded
         }
         return sorted({*ports, *check.given["ports"]})[:MAX_TRIED]
 
@@ -175,7 +175,7 @@ class ClientChecks:
     def _offered(self, check: Check, home: str, asking: ClientAnswers) -> list[str]:
         keys = ((kind, part) for part in _working(check) for kind in _LISTENING)
         seen = {place for key in keys for each in self._board.results(key, (home,)) for place in each.listens}
-        listens = [(host, port) for host, port in seen if port < FIRST_RANDOM_PORT]
+        listens = [(host, port) for host, port in seen if port not in RANDOM_PORTS]
         listens += (("", port) for port in check.given["ports"])
         public = service_probe.public_checks(check.given["ip"], check.given["urls"], listens)
         return [*public, *asking.still_open({port for _, port in listens})]

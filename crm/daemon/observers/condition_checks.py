@@ -39,6 +39,8 @@ from crm.daemon.node.assembly import Node
 from crm.daemon.observers.availability import Recorder
 from crm.daemon.observers.client_checks import ClientChecks
 from crm.daemon.observers.local_data import LocalDataRecords, key_of
+from crm.daemon.observers.older_programs import OlderPrograms
+from crm.daemon.observers.settings_watch import SettingsWatch
 from crm.daemon.observers.write_watch import WriteWatch, is_observed
 from crm.health.checks import required_checks
 from crm.health.checks.check_schedule import INSPECTED, METERED, QUICK, RARE, URGENT, CheckSchedule, Entry
@@ -86,6 +88,10 @@ class ConditionChecks:
             lambda unit: self._rounds.on_writes(unit, now_ms()),
         )
         self._local_data = LocalDataRecords(node, availability.places)
+        self._older, self._settings = (
+            OlderPrograms(node, availability.places),
+            SettingsWatch(node, availability.places, self._tasks),
+        )
         self._units: dict[str, Entry] = {}
         """The checks whose writes are observed, by unit."""
         self._recorded: dict[str, Entry] = {}
@@ -109,6 +115,7 @@ class ConditionChecks:
     async def close(self) -> None:
         await self._tasks.cancel()
         self._writes.close()
+        self._settings.close()
 
     def on_record(self, record: Mapping[str, Any]) -> None:
         acts = record["event"] in ("action", "action_result") and record["operation"] not in ("monitor", "notify")
@@ -122,6 +129,9 @@ class ConditionChecks:
 
     async def after(self, operation: Operation, ok: bool) -> None:
         """Store the last new places of a unit before its stop is reported. The next node could start it at once."""
+        started = self._rounds.entries.get((Topic.UNIT, operation.resource)) if operation.action == "start" else None
+        if started and started.result.versions:  # A start that has failed may have converted the data, too.
+            self._tasks.start(self._older.store(self._units, started.check.given["unit"]))
         own = (self._rounds.entries.get((kind, operation.resource)) for kind in OF_WRITERS)
         entry = next(filter(None, own), None) if operation.action == "stop" else None
         if entry is None or not (unit := key_of(entry.check)):
@@ -236,6 +246,7 @@ class ConditionChecks:
         while self._is_to_store:
             self._is_to_store = False
             await self._local_data.store(self._recorded)
+            await self._older.store(self._units)
 
     def _begin(self, lane: str, work: Callable[[], Coroutine[None, None, None]]) -> None:
         if lane not in self._lanes or self._lanes[lane].done():
@@ -269,6 +280,7 @@ class ConditionChecks:
         entries = self._rounds.entries.values()
         self._units = {each.check.given["unit"]: each for each in entries if is_observed(each.check)}
         self._recorded = {key: each for each in entries if (key := key_of(each.check))}
+        self._settings.use(self._units, self._members().values())
         self._is_to_store = True
 
     def _end(self, entry: Entry, result: Result | None) -> None:
@@ -282,6 +294,8 @@ class ConditionChecks:
             self._is_to_store = True
             self._begin("local data", self._store_local_data)
         self._rounds.on_result(entry, result, now_ms())
+        if result is not None and is_observed(entry.check):
+            self._settings.on_result(entry)
         self._has_news = True
         self._has_ended.set()
 
@@ -341,7 +355,9 @@ class ConditionChecks:
         listens = [place for each in elsewhere for place in each.listens]
         now = {"active": self._me in places, "peers": sorted(peers), "listens": listens}
         own = {"notes": str(self._node.settings.state_dir / notes.FOLDER), "round_s": self._rounds.round_ms // 1000}
-        return replace(check, given={**check.given, **now, **own, **(observer if is_observed(check) else {})})
+        read = sorted({path for each in self._node.conditions.results(check.key, peers) for path in each.read})
+        observed = {**observer, "read": read} if is_observed(check) else {}
+        return replace(check, given={**check.given, **now, **own, **observed})
 
     async def _results(self, module: str, orders: Sequence[object]) -> dict[tuple[str, ...], Result]:
         command, environment = (sys.executable, "-P", "-m", module), base_environment(self._node.executing.runner.paths)
@@ -412,3 +428,4 @@ class ConditionChecks:
 
     async def _on_post(self, params: dict[str, Any]) -> None:
         self._node.conditions.post(params["member"], params["rows"], now_ms())
+        self._is_to_store |= any("versions" in each for each in params["rows"]) and self._older.may_be_due(self._units)

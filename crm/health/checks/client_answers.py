@@ -17,8 +17,8 @@ from agents.checks.problem import HostProblem, Unmet
 FAILURES: Final = 3
 """So many failures in a row are a finding. A restart by hand is usually shorter."""
 ASKERS: Final = 2
-FIRST_RANDOM_PORT: Final = 32768
-"""Linux gives the ports from here on to programs that accept any. They change with each start."""
+RANDOM_PORTS: Final = range(32768, 61000)
+"""Linux gives these to programs that accept any port. They change with each start."""
 
 
 def askers(members: Iterable[str], home: str) -> list[str]:

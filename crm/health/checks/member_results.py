@@ -15,7 +15,7 @@ Row = Mapping[str, Any]
 """One check of one member, in JSON values."""
 _OF_APPLICATIONS: Final = ("settings", "settings_since_s", "written", "contents", "chosen", "generated", "has_drbd")
 _OF_WRITES: Final = ("follows", "dispensable", "observed_s")
-_OF_UNITS: Final = ("runs_s", "unordered", "containers", "project_folder")
+_OF_UNITS: Final = ("runs_s", "unordered", "containers", "project_folder", "versions", "read")
 _OF_FIREWALLS: Final = ("forwarded", "own", "open_on", "silence")
 
 

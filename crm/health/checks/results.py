@@ -12,6 +12,7 @@ from typing import Any, Final
 from agents.checks import node_comparison
 from agents.checks.check import SCRIPTS, Result, Topic, lacks_network
 from agents.checks.problem import HostProblem, Unmet, missing, names_in, told_apart
+from agents.common import package_versions
 from agents.common.foreign_text import command_line
 from agents.common.known_agents import CLOUD_ADDRESS, FOLDERS, VOLUME
 from crm.api.status_answer import StatusAnswer
@@ -132,15 +133,16 @@ class Results:
         return f"it has state in {path} on {' and '.join(nodes)}, which {what}{_HELD if is_held else ''}"
 
     def _is_left_out(self, name: str, obstacle: HostProblem) -> bool:
-        if obstacle.code not in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH):
+        if obstacle.code not in (Unmet.STATE_STAYS, Unmet.HOST_IN_PATH, Unmet.NODES_DIFFER, Unmet.FILES_DIFFER):
             return False
         return left_out.has_place(self._instances[name][0].meta.get(left_out.LEFT_OUT, ""), obstacle.path)
 
     def _is_repeated(self, check: Checked, obstacle: HostProblem, told: dict[tuple[str, str, str, str], str]) -> bool:
         """Return whether another unit of the same service has reported this file. `told` remembers that."""
-        if obstacle.code not in _OF_THE_SERVICE or not obstacle.path:
+        thing = obstacle.item if obstacle.code is Unmet.VERSIONS_DIFFER else obstacle.path
+        if obstacle.code not in (*_OF_THE_SERVICE, Unmet.VERSIONS_DIFFER) or not thing:
             return False
-        key = self._instances[check.subject][0].outermost.id, obstacle.code, obstacle.node, obstacle.path
+        key = self._instances[check.subject][0].outermost.id, obstacle.code, obstacle.node, thing
         return told.setdefault(key, check.subject) != check.subject
 
     def _obstacles(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, HostProblem]]:
@@ -154,7 +156,20 @@ class Results:
         if len(checks) > 1:
             oldest = replace(max(checks, key=lambda each: each.age_s), node="")
             yield from ((oldest, each) for each in _differences({each.node: self._results[each] for each in checks}))
+            yield from ((oldest, each) for each in self._other_versions(checks))
         yield from self._left_behind(checks)
+
+    def _other_versions(self, checks: Sequence[Checked]) -> Iterator[HostProblem]:
+        versions = {each.node: self._results[each].versions for each in checks}
+        for package, values in node_comparison.differences(versions):
+            name, known = checks[0].subject, {node: own[package] for node, own in versions.items() if package in own}
+            newest = [node for node, each in known.items() if each == package_versions.newest(known.values())]
+            service = self._instances[name][0].outermost.id
+            command = command_line(("crm", "protect", service))
+            if not any(self._runs(name, node) for node in newest):
+                command = f"{command_line(('crm', '--wait', 'resource', 'move', service, newest[0]))} && {command}"
+            cause, remedy = f"the package {package} differs: {values}", "to give all nodes the newest version"
+            yield HostProblem(Unmet.VERSIONS_DIFFER, cause, remedy, command, item=package)
 
     def _left_behind(self, checks: Sequence[Checked]) -> Iterator[tuple[Checked, HostProblem]]:
         """Yield the state that does not follow. It has no node, because it is the same fault after a move."""

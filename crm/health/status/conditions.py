@@ -6,6 +6,7 @@ from typing import Final
 
 from agents.checks.check import Topic
 from agents.checks.problem import HostProblem, Unmet
+from agents.common.foreign_text import command_line
 from crm.admin.commands.findings import Accept
 from crm.health.checks.results import Checked, Found, Results
 from crm.health.codes import Code
@@ -101,11 +102,19 @@ def of_resource(found: Found) -> Finding:
         code = Code.STATE_LEFT_BEHIND
     elif obstacle.code in (Unmet.NODES_DIFFER, Unmet.FILES_DIFFER):
         code = Code.NODES_DIFFER
+    elif obstacle.code is Unmet.VERSIONS_DIFFER:
+        code = Code.VERSIONS_DIFFER
     level = Level.NOTICE if obstacle.code is Unmet.FILES_DIFFER else Level.WARNING
     text = _aged(f"{head}: {obstacle.cause}", found.check, obstacle.code)
     finding = Finding(code, level, name, text, _remedy(obstacle), **_identity(obstacle))
     if obstacle.path and obstacle.code in _MAY_BE_MEANT:
-        return replace(finding, remedy=Remedy(finding.remedy, Step("If it is meant to be so", Accept(finding.id))))
+        copy = Step(
+            "To use one node's file everywhere, type there", command_line(("crm", "cluster", "copy", obstacle.path))
+        )
+        more = [copy] if code is Code.NODES_DIFFER else []
+        return replace(
+            finding, remedy=Remedy(finding.remedy, *more, Step("If it is meant to be so", Accept(finding.id)))
+        )
     return finding
 
 

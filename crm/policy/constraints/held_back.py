@@ -6,6 +6,9 @@ then. The mirror of the service is not promoted elsewhere, either. Its last file
 
 A hold stops nothing. If the unit runs on another node already, the record is outdated, and that node will replace it.
 
+A node is also banned while its program is older than the one that has opened the data
+(`crm.cib.records.older_programs`), unless a person has accepted that.
+
 A remote node makes no checks, so it would store no places. Therefore a service of `crm protect` does not go there,
 unless a person has accepted the condition `unobserved` for it.
 """
@@ -15,7 +18,8 @@ from dataclasses import dataclass, replace
 from typing import Final
 
 from agents.checks.problem import Unmet, names_in
-from crm.cib.records import acceptances, left_out, local_data
+from crm.cib.records import acceptances, left_out, local_data, older_programs
+from crm.cib.records.older_programs import OlderProgram
 from crm.cib.settings import Reader
 from crm.policy.constraints.model import Location, Locations
 from crm.policy.model import INFINITY, Cause, ClusterState, Primitive, Resource, Role
@@ -74,6 +78,7 @@ def lift(state: ClusterState, holds: Iterable[Hold]) -> None:
 def with_holds(state: ClusterState, locations: Locations) -> Locations:
     """Return the locations with the bans for the data that only one node has, or could have unnoticed."""
     bans = [*(ban for hold in read(state) for ban in _bans(state, hold)), *_bans_of_remote_nodes(state)]
+    bans += _bans_of_older_nodes(state)
     return replace(locations, records=[*locations.records, *bans]) if bans else locations
 
 
@@ -91,6 +96,33 @@ def _bans(state: ClusterState, hold: Hold) -> Iterator[Location]:
         is_own = data.agent == records.FOLDERS and folders.service_of(state.cib, data.clone.id) == service.id
         if is_own and all(node not in scores for node in data.primaries):
             yield Location(data.clone, scores, cause, Role.PROMOTED)
+
+
+def older_nodes(state: ClusterState) -> Iterator[tuple[Primitive, OlderProgram]]:
+    """Yield the records that nobody has accepted, each with its unit. None stops a unit that runs on its node."""
+    stored = older_programs.read(state.cib)
+    leaves = (each for each in (state.all_resources if stored else ()) if isinstance(each, Primitive))
+    for leaf in filter(can_be_held, leaves):
+        unit, accepted = local_data.key_of(Reader(state.cib), leaf.xml), acceptances.read(state.cib, state.now)
+        for record in (each for each in stored if each.unit == unit and each.node.lower() in state.nodes_by_name):
+            runs_there = any(each.name == record.node for each in leaf.active_nodes)
+            if not runs_there and record.finding(leaf.outermost.id) not in accepted:
+                yield leaf, record
+
+
+def tell_older(record: OlderProgram) -> str:
+    return f"{record.item} has opened its data, and {record.node} has an older version"
+
+
+def _bans_of_older_nodes(state: ClusterState) -> Iterator[Location]:
+    for leaf, record in older_nodes(state):
+        node, service = state.nodes_by_name[record.node.lower()], leaf.outermost
+        cause = Cause(CAUSE, leaf.id, tell_older(record))
+        yield from (Location(each, {node: -INFINITY}, cause) for each in dict.fromkeys((leaf, service)))
+        for data in copies.read(state):
+            is_own = data.agent == records.FOLDERS and folders.service_of(state.cib, data.clone.id) == service.id
+            if is_own and node not in data.primaries:
+                yield Location(data.clone, {node: -INFINITY}, cause, Role.PROMOTED)
 
 
 def _bans_of_remote_nodes(state: ClusterState) -> Iterator[Location]:

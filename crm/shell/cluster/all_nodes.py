@@ -1,15 +1,18 @@
-"""Implement `crm cluster run`, `copy` and `diff`: use the same command or file on every node, by ssh, as in crmsh.
+"""Implement `crm cluster run`, `copy` and `diff`: use the same command or file on every node, as in crmsh.
 
-Vigil itself does not need ssh. These commands are for administrators who can log in to their nodes without a password.
-The configuration of ssh has the users and keys for this.
+Root reaches another member through the cluster's own tunnel (`agents.services.tunnel`). ssh is left for a node
+that is no member or runs 0.6.0, and for a user other than root. Its configuration has the users and keys.
 """
 
 import difflib
 import hashlib
 import os
 import re
+import secrets
 import shlex
 import subprocess
+import sys
+import time
 import tomllib
 from collections.abc import Sequence
 from concurrent.futures import ThreadPoolExecutor
@@ -21,16 +24,30 @@ from typing import Annotated, Final
 import typer
 
 from agents.common.foreign_text import decode, printable, unescape_path
+from agents.common.ipc.errors import ApiError
 from agents.common.process import programs
+from agents.common.process.waiting import poll
 from crm import config as configuration
+from crm.api.client import Client
+from crm.api.status_answer import StatusAnswer
+from crm.config import releases
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from crm.admin.verbs.version_gate import VersionGate
 
 LIMIT_S: Final = 600
 CONNECT_S: Final = 10
 AT_ONCE: Final = 16
 _SSH: Final = ("ssh", "-o", "BatchMode=yes", "-o", f"ConnectTimeout={CONNECT_S}")
+RETRY_S: Final = 2.0
+_BEGIN: Final = """\
+mkdir -m 700 {0} && cat > {0}/command || exit
+setsid sh -c 'flock -o /run/vigil-command.lock sh $0/command > $0/said 2>&1; echo $? > $0/new; mv $0/new $0/code' {0} \
+    < /dev/null > /dev/null 2>&1 &"""
+_AWAIT: Final = """\
+while [ -d {0} ] && [ ! -e {0}/code ]; do sleep 0.5; done
+cat {0}/code 2> /dev/null && tail -c 65536 {0}/said || printf '255\\nthe node has booted meanwhile\\n'"""
 _STAT: Final = "stat -L -c %U:%u:%G:%g:%a"
 
 Nodes = Annotated[list[str] | None, typer.Argument(help="Only these nodes. Default: all other nodes.")]
@@ -40,6 +57,27 @@ Nodes = Annotated[list[str] | None, typer.Argument(help="Only these nodes. Defau
 class Host:
     node: str
     address: str
+    run_dir: str = ""
+    """That of this node's daemon."""
+    state_dir: str = ""
+
+    @property
+    def has_tunnel(self) -> bool:
+        """Whether this user can have one now."""
+        with suppress(ApiError), Client(self.run_dir) as client:
+            about = StatusAnswer.ask(client)
+            knows_it = not any(VersionGate.of(about).lacks(releases.TUNNEL, [self.node]))
+            return os.geteuid() == 0 and self.node in about.members and knows_it
+        return False
+
+    def name_store(self) -> str:
+        """Return a new folder for the files that a copy replaces; "" if the user there may not be root."""
+        return f"{self.state_dir}/replaced/{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}" if self.has_tunnel else ""
+
+    @property
+    def tunnel(self) -> tuple[str, ...]:
+        """The program that takes the node's name and a command, as ssh does."""
+        return sys.executable, "-P", "-m", "agents.services.tunnel.shell", self.run_dir
 
 
 def hosts(config: str, wanted: Sequence[str], *, with_this: bool) -> list[Host]:
@@ -53,7 +91,7 @@ def hosts(config: str, wanted: Sequence[str], *, with_this: bool) -> list[Host]:
     if strange:
         raise ShellError(f"there is no node {', '.join(strange)}; there are {', '.join(known)}")
     chosen = wanted or [name for name in known if with_this or name != loaded.node.name]
-    return [Host(name, known[name]) for name in chosen]
+    return [Host(name, known[name], str(loaded.run_dir), str(loaded.state_dir)) for name in chosen]
 
 
 def failures(chosen: Sequence[Host], command: str) -> dict[str, str]:
@@ -62,15 +100,35 @@ def failures(chosen: Sequence[Host], command: str) -> dict[str, str]:
     return {host.node: _words(each.stderr) or f"code {each.returncode}" for host, each in ended if each.returncode}
 
 
-def over_ssh(
+def on_host(
     host: Host, command: str, given: bytes | None = None, *, limit_s: float = LIMIT_S
 ) -> subprocess.CompletedProcess[bytes]:
-    """Run a shell command on another host. Without an ssh key it fails, and does not ask for a password."""
-    words = [*_SSH, host.address, "--", command]
+    """Run a shell command on a node. Nothing asks for a password."""
+    words = (*host.tunnel, host.node, command) if host.has_tunnel else (*_SSH, host.address, "--", command)
+    return _run(words, given, limit_s)
+
+
+def to_the_end(host: Host, command: str, limit_s: float) -> subprocess.CompletedProcess[bytes]:
+    """Run a command that may restart Vigil on its node, and so break a tunnel."""
+    if not host.has_tunnel:
+        return on_host(host, command, limit_s=limit_s)
+    folder = f"/run/vigil-command-{secrets.token_hex(8)}"
+    ended = _run((*host.tunnel, host.node, _BEGIN.format(folder)), command.encode(), LIMIT_S)
+    for left_s in () if ended.returncode else poll(limit_s, RETRY_S):
+        if not (ended := _run((*host.tunnel, host.node, _AWAIT.format(folder)), None, max(left_s, RETRY_S))).returncode:
+            code, _, said = ended.stdout.partition(b"\n")
+            _run((*host.tunnel, host.node, f"rm -r {folder}"), None, LIMIT_S)
+            return subprocess.CompletedProcess(command, int(code), said, b"")
+    return ended
+
+
+def _run(words: Sequence[str], given: bytes | None, limit_s: float) -> subprocess.CompletedProcess[bytes]:
     try:
         return programs.run_raw(words, input=given or b"", capture_output=True, limit_s=limit_s)
     except FileNotFoundError:
-        raise ShellError("ssh is not installed here; this command needs it") from None
+        raise ShellError(
+            "ssh is not installed here. It is needed for a node that is no member, or without root"
+        ) from None
     except programs.Overdue:
         return subprocess.CompletedProcess(words, programs.LATE, b"", f"no end after {limit_s:.0f} s".encode())
 
@@ -79,7 +137,7 @@ def _on_each(
     chosen: Sequence[Host], command: str, given: bytes | None = None
 ) -> list[subprocess.CompletedProcess[bytes]]:
     with ThreadPoolExecutor(max_workers=AT_ONCE) as pool:
-        return list(pool.map(lambda host: over_ssh(host, command, given), chosen))
+        return list(pool.map(lambda host: on_host(host, command, given), chosen))
 
 
 def _words(text: bytes) -> str:
@@ -93,7 +151,7 @@ def run_everywhere(
     nodes: Annotated[list[str] | None, typer.Argument(help="Only these nodes. Default: all.")] = None,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Run a shell command on every node, by ssh. Exit code 1: it failed on a node."""
+    """Run a shell command on every node. Exit code 1: it failed on a node."""
     shell = shell_of(context)
     chosen = hosts(config, nodes or (), with_this=True)
     failed = False
@@ -113,12 +171,12 @@ def copy(
     nodes: Nodes = None,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Copy a file or folder to the same place on the other nodes, by ssh, with owner, group and mode.
+    """Copy a file or folder to the same place on the other nodes, with owner, group and mode.
 
-    A folder needs rsync on all nodes. Nothing is deleted there.
+    A folder needs rsync on all nodes. Nothing is deleted there. Replaced files are kept in /var/lib/vigil/replaced.
     """
     shell = shell_of(context)
-    path = file.absolute()
+    path = Path(unescape_path(str(file))).absolute()  # The status prints paths with escapes.
     if path.is_dir():
         _copy_folder(shell, path, hosts(config, nodes or (), with_this=False), Path(config))
         return
@@ -136,12 +194,20 @@ def copy(
     # connection breaks.
     new, place = shlex.quote(f"{path}.vigil-new"), shlex.quote(str(path))
     size = f'[ "$(wc -c < {new})" = {len(data)} ]'
-    command = (
-        f"{_making_folders(path)}umask 077 && cat > {new} && {size} && chown {shlex.quote(owner)} {new} && "
-        f"chmod {mode} {new} && mv -f {new} {place} || {{ rm -f {new}; exit 1; }}"
-    )
+
+    def send(host: Host) -> subprocess.CompletedProcess[bytes]:
+        store = shlex.quote(f"{folder}{path.parent}/") if (folder := host.name_store()) else ""
+        keep = f"[ ! -e {place} ] || cmp -s {new} {place} || {{ mkdir -p {store} && cp -a {place} {store}; }}"
+        command = (
+            f"{_making_folders(path)}umask 077 && cat > {new} && {size} && chown {shlex.quote(owner)} {new} && "
+            f"chmod {mode} {new} && {f'{{ {keep}; }} && ' * bool(store)}mv -f {new} {place} || "
+            f"{{ rm -f {new}; exit 1; }}"
+        )
+        return on_host(host, command, data)
+
     chosen = hosts(config, nodes or (), with_this=False)
-    _tell_copied(shell, chosen, _on_each(chosen, command, data))
+    with ThreadPoolExecutor(max_workers=AT_ONCE) as pool:
+        _tell_copied(shell, chosen, list(pool.map(send, chosen)))
 
 
 def _tell_copied(shell: Shell, chosen: Sequence[Host], results: Sequence[subprocess.CompletedProcess[bytes]]) -> None:
@@ -165,8 +231,10 @@ def _copy_folder(shell: Shell, path: Path, chosen: Sequence[Host], config: Path)
             checks += f"{{ getent {table} {shlex.quote(name)} >/dev/null || {{ echo {lacks} >&2; false; }}; }} && "
 
     def send(host: Host) -> subprocess.CompletedProcess[bytes]:
-        ready = over_ssh(host, f"{checks}true")
-        return ready if ready.returncode else _rsync(host, path)
+        store = host.name_store()
+        ready = on_host(host, checks + (f"(umask 077 && mkdir -p {shlex.quote(store)})" if store else "true"))
+        keeping = ("--backup", f"--backup-dir={store}{path}") if store else ()
+        return ready if ready.returncode else _rsync(host, path, *keeping)
 
     with ThreadPoolExecutor(max_workers=AT_ONCE) as pool:
         _tell_copied(shell, chosen, list(pool.map(send, chosen)))
@@ -196,7 +264,8 @@ def _meaning(code: str, node: str) -> str:
 
 def _rsync(host: Host, path: Path, *options: str) -> subprocess.CompletedProcess[bytes]:
     address = f"[{host.address}]" if ":" in host.address else host.address
-    words = ["rsync", "-aAXs", "--checksum", f"--timeout={LIMIT_S}", f"--rsh={shlex.join(_SSH)}", *options]
+    shell, address = (host.tunnel, host.node) if host.has_tunnel else (_SSH, address)
+    words = ["rsync", "-aAXs", "--checksum", f"--timeout={LIMIT_S}", f"--rsh={shlex.join(shell)}", *options]
     try:
         return programs.run_raw([*words, "./", f"{address}:{path}/"], cwd=path, input=b"", capture_output=True)
     except FileNotFoundError:
@@ -252,7 +321,7 @@ def diff(
     checksum: Annotated[bool, typer.Option("--checksum", help="Only say whether the files are equal.")] = False,
     config: ConfigPath = CONFIG,
 ) -> None:
-    """Show how a file or folder of this node differs from the same one on the other nodes, by ssh.
+    """Show how a file or folder of this node differs from the same one on the other nodes.
 
     Owner, group and mode count, too. Exit code 1: there is a difference.
     """

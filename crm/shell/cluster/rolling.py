@@ -5,7 +5,7 @@ For each node:
     check     the verdict of health has no obstacle, and the others keep the quorum and every service without
               this node; the standbys of its primaries have caught up
     standby   its services move, and none fails; it stays a member and keeps its vote
-    command   runs there, by ssh (on this node directly); or the node reboots, and the update waits for it
+    command   runs there (`all_nodes`; on this node directly); or the node reboots, and the update waits for it
     online    the update's standby ends, the cluster is idle again, and the node's standbys follow
 
 The first problem ends the update and leaves the node in its current state. The progress and the standby are in the
@@ -64,7 +64,7 @@ SETTLE_S: Final = 30
 _REPEATED: Final = (errors.UNAVAILABLE, errors.UNCERTAIN, errors.TIMEOUT, errors.CONFLICT)
 REBOOT: Final = "systemctl reboot"
 SSH_CLOSED: Final = 255
-"""Exit code of ssh when the connection ends. A node that reboots closes it."""
+"""Exit code of ssh or a tunnel when the connection ends. A node that reboots closes it."""
 
 
 @app.command()
@@ -123,7 +123,9 @@ def update(
     untouched = progress.left if progress.step is Step.LEAVE else progress.left[1:]
     if strangers := all_nodes.failures([hosts[name] for name in untouched if name != here], "true"):
         texts = tuple(f"{node}: {why}" for node, why in strangers.items())
-        raise ShellError("the update needs ssh to these nodes, without a password; no node was touched", texts)
+        raise ShellError(
+            "the update needs ssh to these nodes, without a password, or root and 0.7.0; no node was touched", texts
+        )
     worker = Worker(shell, here, hosts, timeout_s, reboots=progress.reboot, force=force)
     state = updates.Update(
         progress.nodes,
@@ -413,7 +415,9 @@ class Worker:
         if node == self._here:
             # A package manager that is killed leaves the node half updated.
             return programs.run_raw(["/bin/sh", "-c", command], capture_output=True, limit_s=programs.WORK_S)
-        return all_nodes.over_ssh(self._hosts[node], command, limit_s=self._timeout_s)
+        if command == REBOOT:
+            return all_nodes.on_host(self._hosts[node], command, limit_s=self._timeout_s)
+        return all_nodes.to_the_end(self._hosts[node], command, self._timeout_s)
 
     def _until(self, condition: Callable[[], bool], problem: str, limit_s: int = 0) -> None:
         limit_s = limit_s or self._timeout_s

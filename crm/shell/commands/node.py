@@ -31,7 +31,9 @@ from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
 from crm.shell.value_commands import Values, as_queried, run_attribute
 lazy from crm.forecast.review.command import review
+lazy from crm.shell import run_workflow
 lazy from crm.shell.status import show as status
+lazy from crm.workflows.protect import preparing
 
 app = make_level("node", "Nodes: standby, maintenance, fencing, attributes.")
 
@@ -80,6 +82,15 @@ def standby(context: typer.Context, nodes: NodesAndLifetime = None, everyone: Al
     names, lifetime = _meant(shell, nodes, everyone)
     carry_out(shell, commands.Standby(tuple(names), lifetime), wait=wait)
     shell.say(f"{_are(names)} on standby{' until it restarts' if lifetime == 'reboot' else ''}")
+
+
+@app.command()
+def prepare(context: typer.Context, node: Node) -> None:
+    """Give a new or replaced node the packages, accounts, programs and settings of its services.
+
+    They come from the nodes that run the services. Nothing is started. Repeat it after an interruption.
+    """
+    run_workflow.carry_out(run_workflow.Dialog(shell_of(context)), partial(preparing.plan_node, node=node))
 
 
 @app.command()

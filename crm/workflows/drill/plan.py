@@ -4,6 +4,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 from typing import Final
 
+from agents.common.package_versions import is_older_release
 from crm.admin.commands.command import Edit
 from crm.admin.commands.costs import NAMED, Cost, Kind, risks_of
 from crm.admin.commands.risks import Risk
@@ -26,6 +27,7 @@ from crm.workflows.drill.lease import Lease
 from crm.workflows.drill.questions import Examination
 from crm.workflows.drill.result import Outcome, Visit
 from crm.workflows.protect import problems as obstacles
+from crm.workflows.protect.later_settings import versions_on
 
 _COSTS: Final = frozenset((Kind.UNOBSERVED, Kind.OTHERS, Kind.OTHERS_DOWN, Kind.STRANDED, Kind.NO_NODE, Kind.UNWATCHED))
 NO_CRASH: Final = "A drill is a planned move. It proves neither the fencing nor a start after a crash:  crm rehearse"
@@ -69,7 +71,7 @@ def plan(target: Target, name: str, nodes: Sequence[str] = ()) -> Drill:
     subject = DrilledService.of(state, name)
     home = check_ready(target, state, subject)
     wanted = _spares(state, subject, home, nodes)
-    reasons = {each: _obstacle(state, subject, each) for each in wanted}
+    reasons = {each: _obstacle(state, subject, each) or _newer(target, state, subject, each, home) for each in wanted}
     spares = tuple(each for each in wanted if not reasons[each])
     untried = tuple(Visit(each, Outcome.UNTRIED, why) for each, why in reasons.items() if why)
     if not spares:
@@ -123,6 +125,17 @@ def _obstacle(state: ClusterState, subject: DrilledService, node: str) -> str:
     if lease.working(state, subject, node) or behind(state, subject, node):
         return ""
     return not_allowed(subject, node)
+
+
+def _newer(target: Target, state: ClusterState, subject: DrilledService, node: str, home: str) -> str:
+    """Return why the service could not come back. A newer program converts the data that it opens."""
+    if not any(any(copies.read(state, find(state, name))) for name in subject.pieces):
+        return ""
+    about, members = StatusAnswer.ask(target), [each.config_id for each in subject.leaves(state)]
+    own, theirs = (versions_on(about, each, members) for each in (home, node))
+    for name in (each for each in own if each in theirs and is_older_release(own[each], theirs[each])):
+        return f"it has {name} {theirs[name]}, and the data could not return to {own[name]}. Upgrade {home} first"
+    return ""
 
 
 def behind(state: ClusterState, subject: DrilledService, node: str) -> str:

@@ -241,9 +241,10 @@ class _Procedure:
         assert examination is not None
         other = questions.asker(self._look(node), node, self._drill.home)
         asked, proof = (*examination.questions, *examination.by_name.get(node, ())) if other else (), Proof()
+        strange: tuple[str, ...] = ()
 
         def silence() -> str:
-            nonlocal proof
+            nonlocal proof, strange
             state = self._look(node)
             if problem := names.lacking(state, self._subject):
                 self._silent_s[node] = time.monotonic() - began
@@ -253,10 +254,11 @@ class _Procedure:
                 if problem := each.problem(self._target, other):
                     self._silent_s[node] = time.monotonic() - began
                     return f"{other} gets no good answer from {each}: {problem}"
+            problem, strange = examination.compare_certificates(self._target, other, node)
             proof = examination.proof(self._target, state, node, asked)
-            if proof.failures:
+            if problem := problem or " ".join(proof.failures):
                 self._silent_s[node] = time.monotonic() - began
-            return " ".join(proof.failures) or compose.find_failing(self._target, node, self._units, self._containers)
+            return problem or compose.find_failing(self._target, node, self._units, self._containers)
 
         def staying() -> str:
             self._look(node)
@@ -271,9 +273,9 @@ class _Procedure:
             raise _Ended(Outcome.FAILED, left or f"it has not stayed there. See:  crm events {self._name}")
         seen = names.of(self._look(node), self._subject)
         self._remarks += proof.remarks
-        untested = (*proof.untested, *examination.unreached, *names.doubts(seen))
+        untested = (*strange, *proof.untested, *examination.unreached, *names.doubts(seen))
         answered = tuple(map(str, asked))
-        outcome = Outcome.SERVED if proof.clients is Grade.PROVEN else Outcome.UNTESTED
+        outcome = Outcome.SERVED if proof.clients is Grade.PROVEN and not strange else Outcome.UNTESTED
         is_client = any(each.is_a_clients for each in asked)
         visit = Visit(node, outcome, asked_by=other if answered else "", answered=answered, ttl_s=names.ttl_s(seen))
         visit = replace(visit, containers=compose.describe_containers(self._target, node, self._name, self._units))

@@ -6,6 +6,7 @@ there. `crm.health.proof` judges whether those are enough.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, replace
 from ipaddress import ip_address
 from typing import Final
@@ -13,13 +14,14 @@ from urllib.parse import urlsplit
 
 from lxml.etree import _Element
 
-from agents.common.net.health_check import is_maintenance_page, url_of
-from agents.services.units.facts import DNS_CHECK
+from agents.common.ipc.errors import ApiError
+from agents.common.net.health_check import is_maintenance_page, port_of, url_of
+from agents.services.units.facts import DNS_CHECK, TLS_CHECK
 from crm.admin.verbs.lifecycle import resource_in
 from crm.admin.verbs.target import Target
 from crm.api.status_answer import StatusAnswer
 from crm.cib.settings import Reader
-from crm.health.checks.client_answers import FIRST_RANDOM_PORT
+from crm.health.checks.client_answers import RANDOM_PORTS
 from crm.health.proof import Evidence, Proof, commands_for, is_command, judge, show_check
 from crm.health.protocols import Socket, sockets_of
 from crm.policy import service_parts
@@ -34,6 +36,8 @@ from crm.workflows.steps.orders import Application
 MAX_ADDRESSES: Final = 4
 """Each address that gives no answer costs a timeout for each of its ports."""
 _NEIGHBOUR: Final = "neighbour:"
+_WITHOUT_TLS: Final = frozenset((21, 22, 25, 53, 80, 110, 139, 143, 389, 445, 587, 1883, 3306, 5432, 5672))
+"""Their protocols do not begin with TLS, and their servers would log the attempt."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -77,6 +81,21 @@ class Examination:
     """The questions for each node's own address in a DNS name."""
     unreached: tuple[str, ...] = ()
     """Sentences about the names whose address gives no answer even before the drill."""
+    certificates: Mapping[tuple[str, int], str] = frozendict()
+    """The fingerprint that each address and port shows before the drill."""
+
+    def compare_certificates(self, target: Target, other: str, node: str) -> tuple[str, tuple[str, ...]]:
+        """Return why a port gives no handshake, or else the sentences about the ports with another certificate."""
+        strange = []
+        for (ip, port), known in self.certificates.items() if other else ():
+            if (shown := _fingerprint(target, other, ip, port)) == "":  # A server may open its port long before that.
+                return f"{other} gets no TLS handshake from port {port} of {ip}", ()
+            if shown not in (known, None):
+                strange.append(
+                    f"{node} shows another TLS certificate at port {port}, so clients that know the former one refuse "
+                    "it. Let its file follow the service with --folder."
+                )
+        return "", tuple(strange)
 
     def evidence(self, target: Target, state: ClusterState, node: str) -> Evidence:
         known = replace(self.configured, node=node)
@@ -130,6 +149,8 @@ def choose(
         )
         checks = tuple(each for each in checks if not (is_command(each) and Question(ip, each) in silent))
     made = replace(made, configured=replace(known, checks=checks, earlier=here.sockets), questions=tuple(chosen))
+    if not subject.promoted:  # Each server of a database has a certificate of its own.
+        made = replace(made, certificates=_certificates(target, other, chosen))
     return made, judge(with_answers(replace(here, checks=checks), chosen)), list(dict.fromkeys(gaps))
 
 
@@ -148,10 +169,25 @@ def with_names(made: Examination, target: Target, state: ClusterState, subject: 
     return replace(made, by_name=by_name, unreached=tuple(unreached))
 
 
+def _certificates(target: Target, other: str, answered: Sequence[Question]) -> dict[tuple[str, int], str]:
+    urls = ((each.ip, url_of(each.check)) for each in answered if each.is_a_clients and not is_command(each.check))
+    servers = {(ip, port_of(url)) for ip, url in urls if url and url.scheme != "http"}
+    found = {each: _fingerprint(target, other, *each) for each in sorted(servers) if each[1] not in _WITHOUT_TLS}
+    return {each: shown for each, shown in found.items() if shown}
+
+
+def _fingerprint(target: Target, asker: str, ip: str, port: int) -> str | None:
+    """Return None if the asker cannot tell."""
+    with suppress(ApiError):
+        order = Application(ip=ip, checks=(check := f"{TLS_CHECK}{port}",))
+        return str(nodes.call(target, "application.inspect", asker, "ask", order)[check])
+    return None
+
+
 def _wanted(ip: str, here: Evidence, commands: Sequence[str]) -> Iterator[Question]:
     # The other ports change with each start.
     named = {url.port for url in (url_of(each) for each in here.checks if not is_command(each)) if url}
-    lasting = [each for each in here.sockets if each.port < FIRST_RANDOM_PORT or each.port in named]
+    lasting = [each for each in here.sockets if each.port not in RANDOM_PORTS or each.port in named]
     dns = [DNS_CHECK] if ports.serves_dns(ip, lasting) else []
     for check in (*ports.urls_for(ip, here.checks, lasting), *dns, *commands_for(ip, commands)):
         yield Question(ip, check)

@@ -54,18 +54,23 @@ class Visit:
             return f"{head}: {_ended(self.reason)}"
         if self.outcome is Outcome.FAILED:
             return f"{service} has failed on {self.node}: {_ended(self.reason)}{gap}"
-        is_served = self.outcome is Outcome.SERVED and self.is_asked
-        head = f"{service} is back on {self.node}" if back else f"{service} has run on {self.node}"
-        if not is_served:
-            why = (
-                "It has no clients that Vigil could ask"
-                if self.outcome is Outcome.SERVED
-                else "Nothing has tested whether it served clients there"
-            )
-            return f"{head}.{'' if back else f' {why}.'}{gap}"
+        return f"{self._having_run(service, back=back)}{gap}"
+
+    def _having_run(self, service: str, *, back: bool) -> str:
+        head = f"{service} is back on {self.node}." if back else f"{service} has run on {self.node}."
         asked = f" {self.asked_by} got an answer from {', '.join(self.answered)}." if self.answered else ""
         passed = f" {self.node} has passed {', '.join(self.passed)}." if self.passed else ""
-        return f"{head if back else f'{self.node} has served {service}'}.{asked}{passed}{gap}"
+        if back:
+            return f"{head}{asked}{passed}" if self.outcome is Outcome.SERVED and self.is_asked else head
+        if self.outcome is Outcome.UNTESTED:
+            if self.is_asked:
+                return f"{head}{asked}{passed} That does not prove all of it."
+            return f"{head} Nothing has tested whether it served clients there."
+        if not self.is_asked:
+            return f"{head} It has no clients that Vigil could ask."
+        if all(each.startswith("tcp://") for each in (*self.answered, *self.passed)):
+            return f"{head}{asked}{passed} That shows an open port. Only a --check can show more."
+        return f"{self.node} has served {service}.{asked}{passed}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -54,7 +54,7 @@ def perform(work: Work, run: Run) -> Report | None:
     course = _Course(work, run)
     try:
         with ended_as_interrupted():
-            course.change()
+            work = course.change()
         return work.proof(run) if work.proof else None
     except BaseException as error:
         with uninterrupted():
@@ -74,14 +74,19 @@ class _Course:
         self._begun: list[Action] = []
         self._commit = _Commit.NOT_MADE
 
-    def change(self) -> None:
+    def change(self) -> Work:
+        """Return the plan that has made the edit."""
         for action in self._work.actions:
             self._begun.append(action)
             action.run(self._run)
+        if self._work.sequel:
+            self._work = self._work.sequel(self._run)
+            return self.change()
         with uninterrupted():
             if self._work.edit:
                 self._send(self._work.edit)
             self._commit = _Commit.MADE
+        return self._work
 
     def give_up(self, error: BaseException) -> Iterator[str]:
         """Undo what may be undone, and yield the advice."""

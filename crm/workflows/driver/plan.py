@@ -83,6 +83,8 @@ class Work:
     """Risks that this command does not cause. It accepts them only if the user names them."""
     meant: tuple[RiskCode, ...] = ()
     """Risks of the `edit` that need no name, because the command has no other meaning than to accept them."""
+    sequel: Callable[[Run], Work] | None = field(default=None, repr=False)
+    """Makes the plan that goes on after the `actions`. The `edit` and the `proof` then only foretell that one's."""
 
     @property
     def only_edits(self) -> bool:

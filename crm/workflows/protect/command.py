@@ -14,8 +14,7 @@ lazy from agents.services.guests.facts import CONTAINER, MACHINE
 lazy from crm.admin.editing.configuration import Configuration
 lazy from crm.admin.verbs.target import Target
 lazy from crm.workflows.driver.plan import Work
-lazy from crm.workflows.protect import following
-lazy from crm.workflows.protect.compose import adopt as compose
+lazy from crm.workflows.protect import following, preparing
 lazy from crm.workflows.protect.compose.request import UNKNOWN_UNIT, ComposeRequest
 lazy from crm.workflows.protect.data import adopt
 lazy from crm.workflows.wizards.recipes import WizardError
@@ -97,7 +96,7 @@ def planner(
     if data.folders and not wish.folders.added:
         wish = replace(wish, folders=replace(wish.folders, source=""))
     if command.compose:
-        return partial(compose.plan, wish=ComposeRequest(command.compose, wish, data))
+        return partial(preparing.plan_projects, wish=ComposeRequest(command.compose, wish, data))
     return partial(following.plan, wish=wish, data=data, leave=LeaveRequest().filled(typed).checked())
 
 

@@ -11,7 +11,7 @@ from collections.abc import Callable, Iterator, Sequence
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
-from itertools import pairwise
+from itertools import pairwise, product
 from typing import Final
 
 from lxml.etree import _Element
@@ -25,12 +25,13 @@ from agents.runner.systemd.units import unit_name
 from agents.storage.mirror.scope import is_within
 from crm.admin.commands.risks import Risk, RiskCode
 from crm.admin.editing.configuration import Configuration
+from crm.admin.verbs.lifecycle import forget
 from crm.admin.verbs.replicas import catching_up
 from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.policy.reasons.words import listed
 from crm.workflows.driver.plan import Report, Run, Work
-from crm.workflows.protect import databases, leaving
+from crm.workflows.protect import databases, leaving, spares
 from crm.workflows.protect.data import adopt
 from crm.workflows.protect.data import nodes as disks
 from crm.workflows.protect.data.request import DataRequest
@@ -41,7 +42,9 @@ from crm.workflows.protect.folders.resources import mirror_of
 from crm.workflows.protect.proposal import MAX_NAMED, Proposal, propose
 from crm.workflows.protect.request import LeaveRequest, ProtectRequest
 from crm.workflows.protect.service import Service, services
+from crm.workflows.protect.spares import Preparation
 from crm.workflows.protect.work import refusal
+from crm.workflows.steps.orders import Provisioning
 from crm.workflows.wizards.recipes import WizardError
 
 _NO_DATA: Final = DataRequest()
@@ -66,24 +69,59 @@ def plan(
     line = partial(_line, wish, data, leave)
     shared = tuple(_shared_address(wish, own))
     wish = _with_own_units(wish, own)
-    try:
-        proposal = propose(target, cib, wish, data.folders, (*left, *wish.folders.removed))
-    except ApiError as error:
-        proposal = Proposal(wish, unknown=(error.message,))
+    proposal, preparation = _propose(target, cib, wish, data, left)
+    preparation.need_possible(own[0].name if own else wish.units[0], line())
     if problems := list(leaving.mistakes(leave, before, (), [each.path for each in proposal.places])):
         raise WizardError("nothing was changed", problems)
     _refuse_doubts(proposal, line, has_source=bool(wish.folders.source or data.source))
-    work = _carry(target, configuration, own, wish, data, proposal, line)
-    problems = list(databases.without_volume(cib, configuration.root, wish.ip))
-    if problems and not databases.has_file_system(cib, own, data.folders):
-        raise refusal(work.name, problems)
     left = list(dict.fromkeys((*left, *_dropped(target, own, wish, data))))
-    work = leaving.added_to(work, configuration, before, left)
+    outdated = proposal.differences if preparation.open else ()
+    remaining = (*(each for each in proposal.left if each not in outdated), *preparation.remaining())
+
+    def carry(target: Target, configuration: Configuration, proposal: Proposal) -> Work:
+        work = _carry(target, configuration, own, wish, data, proposal, line)
+        problems = list(databases.without_volume(cib, configuration.root, wish.ip))
+        if problems and not databases.has_file_system(cib, own, data.folders):
+            raise refusal(work.name, problems)
+        return _reporting(leaving.added_to(work, configuration, before, left), remaining)
+
+    def carry_again(target: Target, configuration: Configuration) -> Work:
+        for service, node in product(own, preparation.installing):  # The cluster has noted what was missing there.
+            forget(target, service.name, node)
+        # The person has seen what the nodes had. The files that their new packages have made count for nothing.
+        source = proposal.wish.folders.source or (proposal.home if proposal.places and preparation.installing else "")
+        chosen = replace(proposal.wish, folders=replace(proposal.wish.folders, source=source))
+        return carry(target, configuration, replace(proposal, wish=chosen))
+
+    work = carry(spares.Foreseen(target, preparation), configuration, proposal)
     whole = f"{work.line} {command_line(replace(leave, removed=()).words)}".rstrip()
     risks = (*(_with_options(each, wish) for each in work.risks), *_unseen(work.name, proposal, line()))
     questions = (*work.questions, *shared, *_ways_out(work, proposal, line))
     work = replace(work, line=whole, risks=risks, questions=questions)
-    return _reporting(replace(work, facts=tuple(_facts(work, proposal, left))), proposal.left)
+    return preparation.before(replace(work, facts=tuple(_facts(work, proposal, left))), carry_again)
+
+
+def _propose(
+    target: Target, cib: _Element, wish: ProtectRequest, data: DataRequest, left: Sequence[str]
+) -> tuple[Proposal, Preparation]:
+    """Find what belongs to the service, and what its other nodes lack of that."""
+    ask = partial(propose, target, cib, wish, data.folders, (*left, *wish.folders.removed))
+    try:
+        found = ask(installs=True)
+    except ApiError as error:
+        return Proposal(wish, unknown=(error.message,)), Preparation()
+    if not found.home or wish.folders.source not in ("", found.home) or data.source not in ("", found.home):
+        return ask() if found.expects else found, Preparation()
+    order = Provisioning(
+        units=found.units,
+        data=(*found.followed, *found.wish.folders.added),
+        left=[each for each in (*found.foreign, *left, *wish.folders.removed) if each.startswith("/")],
+        files=found.wish.cron,
+        shared=(wish.ip,),
+    )
+    online = [each for each in found.hosts if each not in found.absent]
+    preparation = spares.compare(target, cib, found.home, online, order)
+    return found if {*found.expects} <= preparation.gaps.keys() else ask(), preparation
 
 
 def _with_own_units(wish: ProtectRequest, own: Sequence[Service]) -> ProtectRequest:
@@ -234,7 +272,7 @@ def _on_volume_or_mirror(
         return adopt.plan(target, configuration, wish, given)
     if not has_volume and (lacks := list(disks.list_obstacles(target, cib, proposal.hosts))):
         work = adopt.plan(target, configuration, replace(wish, folders=replace(wish.folders, lacks_volume=True)), given)
-        return replace(work, facts=(f"--data would lose no flushed write, but {'; '.join(lacks[:2])}",))
+        return replace(work, facts=(f"--data would lose no flushed write, but {lacks[0]}",))
     return _on_volume(
         target, configuration, proposal, folders, replace(given, source=given.source or typed.folders.source)
     )

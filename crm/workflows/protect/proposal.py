@@ -16,21 +16,19 @@ from lxml.etree import _Element
 from agents.checks import node_comparison
 from agents.common import known_agents
 from agents.common.foreign_text import command_line
-from agents.common.known_agents import Kind
 from agents.runner.systemd.units import unit_name
 from agents.services.units.facts import Belongings, Place, is_cron_unit
-from agents.storage.mirror.scope import is_within
+from agents.storage.mirror.scope import Scope, is_within
 from crm.admin.verbs.resources import state_in
 from crm.admin.verbs.target import Target
-from crm.cib import claims
 from crm.cib.records.left_out import is_accepted
-from crm.cib.settings import Reader
 from crm.health.checks.required_checks import foreign_places
 from crm.policy.reasons.words import listed
 from crm.workflows.protect import databases, neighbours, nodes, problems
+from crm.workflows.protect.folders import inventory
 from crm.workflows.protect.neighbours import Found
 from crm.workflows.protect.request import ProtectRequest
-from crm.workflows.protect.service import allowed, services
+from crm.workflows.protect.service import allowed, followed_places, services
 from crm.workflows.steps import orders
 
 MAX_NAMED: Final = 6
@@ -59,14 +57,32 @@ class Proposal:
     """The places whose data on another node may be the ones that count, each with that node."""
     unknown: tuple[str, ...] = ()
     """Why there may be further data."""
+    home: str = ""
+    """The node from which the others can get the application: the only one that runs it, or has it."""
+    units: tuple[str, ...] = ()
+    """All those of the service."""
+    followed: tuple[str, ...] = ()
+    foreign: tuple[str, ...] = ()
+    """The places that the cluster mirrors or mounts for this service, and for others."""
+    differences: tuple[str, ...] = ()
+    """Those sentences of `left` that a preparation of the other nodes outdates."""
+    expects: tuple[str, ...] = ()
+    """The nodes that are taken to have units which they lack."""
 
 
 def propose(
-    target: Target, cib: _Element, wish: ProtectRequest, mounted: Sequence[str] = (), left_out: Sequence[str] = ()
+    target: Target,
+    cib: _Element,
+    wish: ProtectRequest,
+    mounted: Sequence[str] = (),
+    left_out: Sequence[str] = (),
+    *,
+    installs: bool = False,
 ) -> Proposal:
     """Ask the nodes. Raise ApiError if one cannot answer.
 
     `mounted`: the folders of a new volume. `left_out`: the places, units and files of cron that a person has named.
+    `installs`: a node will get what it lacks (`spares`).
     """
     known_services, state = services(cib), state_in(cib)
     own = [each for each in known_services if wish.is_about(each)]
@@ -80,13 +96,15 @@ def propose(
     online = [node.name for node in state.nodes if node.name in hosts and node.online and not node.unclean]
     if not (units and online) or any(each.is_cloned for each in own):
         return Proposal(wish)
-    followed = [each for each in (*_followed(cib), *mounted) if each not in wish.folders.removed]
+    followed = [each for each in (*followed_places(cib), *mounted) if each not in wish.folders.removed]
     foreign = foreign_places(cib, online[0], [each.name for each in own])
     ask = partial(_ask, target, followed=followed, foreign=foreign)
     found = {node: ask(node, units) for node in online}
     home = max(found, key=lambda node: _claim(found[node]))
-    companions, apart, lacking = _companions(found, home, {*taken, *left_out}, ask)
+    source = _source(found, home)
+    companions, apart, lacking = _companions(found, home, {*taken, *left_out}, ask, installs=installs and bool(source))
     found = {node: {unit: each[unit] for unit in (*units, *companions)} for node, each in found.items()}
+    bare = [node for node in found if installs and source and not all(one.installed for one in found[node].values())]
     if folders := neighbours.folders(found, home):  # The node then names what lies beside them.
         found[home] = _ask(target, home, list(found[home]), (*followed, *folders), (*foreign, *folders))
 
@@ -96,10 +114,10 @@ def propose(
 
     has_volume = databases.has_file_system(cib, own, mounted)
     found[home] = {unit: _without(each, is_left, unit, has_volume=has_volume) for unit, each in found[home].items()}
-    unconfirmed = _unconfirmed(target, found, home)
+    unconfirmed = _unconfirmed(target, found, home, bare)
     has_address = bool(wish.ip or wish.access.words or any(each.addresses or each.access for each in own))
     is_cron_left = any(map(is_cron_unit, left_out))  # `crm unprotect` has given the jobs back.
-    cron = [] if is_cron_left else [each for each in _cron_files(found, taken) if each not in left_out]
+    cron = [] if is_cron_left else [each for each in _cron_files(found, taken, bare) if each not in left_out]
     # With a resource's name, the units of the command must be those of the resource.
     base = replace(wish, units=tuple(units)) if (companions or cron) and own else wish
     proposal = judge(base, found, home, companions, cron, left_out, has_address=has_address, is_new=not own)
@@ -113,7 +131,20 @@ def propose(
         absent=absent,
         unconfirmed=unconfirmed,
         unknown=(*proposal.unknown, *(f"{node} is offline, and may have them" for node in absent if is_unseen)),
+        home=source,
+        units=(*units, *companions),
+        followed=tuple(each for each in followed if each not in foreign),
+        foreign=(*foreign, *folders),
+        expects=tuple(bare),
     )
+
+
+def _source(found: Found, home: str) -> str:
+    """Return "" if only a person can know which node has the application as it should be."""
+    running = [node for node, each in found.items() if _runs(each)]
+    having = [node for node, each in found.items() if any(one.installed for one in each.values())]
+    is_whole = all(each.installed for each in found[home].values())
+    return home if is_whole and (running or having) == [home] else ""
 
 
 def _without(own: Belongings, is_left: Callable[[Place], bool], unit: str, *, has_volume: bool) -> Belongings:
@@ -131,6 +162,8 @@ def _companions(
     home: str,
     taken: Collection[str],
     ask: Callable[[str, Sequence[str]], Mapping[str, Belongings]],
+    *,
+    installs: bool,
 ) -> tuple[list[str], list[str], list[str]]:
     """Return the companions, those of each node, and sentences about those that a node lacks. Add to `found`."""
     units, companions, apart, lacking = list(found[home]), list[str](), list[str](), list[str]()
@@ -140,16 +173,17 @@ def _companions(
         for node in found if new else ():
             found[node] |= ask(node, new)
         for unit in new:
-            if without := [node for node, answers in found.items() if not answers[unit].installed]:
+            without = [node for node, answers in found.items() if not answers[unit].installed]
+            if without and not installs:
                 lacking.append(f"{unit} stays on {home}. Install it on {listed(without)}, and repeat the command.")
             else:
                 (apart if neighbours.is_of_each_node(unit, units, found) else companions).append(unit)
     return companions, apart, lacking
 
 
-def _cron_files(found: Found, taken: Collection[str]) -> list[str]:
+def _cron_files(found: Found, taken: Collection[str], bare: Collection[str]) -> list[str]:
     """Return the files whose jobs can become the service's. Those of an interrupted command have moved already."""
-    if not all(each.has_cron for answers in found.values() for each in answers.values()):
+    if not all(each.has_cron for node in found.keys() - {*bare} for each in found[node].values()):
         return []
     answers = (each for own in found.values() for unit, each in own.items() if not known_agents.of_unit(unit).wizard)
     files = {file for each in answers for file, unit in each.cron_files.items() if unit not in taken}
@@ -163,20 +197,29 @@ def _mixed(answers: Mapping[str, Belongings]) -> set[str]:
     return {file for each in answers.values() for file in each.cron_jobs} - whole
 
 
-def _unconfirmed(target: Target, found: Found, home: str) -> tuple[str, ...]:
+def _unconfirmed(target: Target, found: Found, home: str, bare: Collection[str]) -> tuple[str, ...]:
     """Return the places that a user has chosen, unless each other node confirms that they are that user's there."""
     wanted = [each.path for each in _wanted(found, home)]
     seen = ((unit, place) for unit, each in found[home].items() for place in each.places)
     chosen = [(unit, place) for unit, place in seen if place.chosen_by and _is_in(place.path, wanted)]
     # A node tells its rights for the places that follow.
     paths = [place.path for _, place in chosen]
-    others = [_ask(target, node, list(found[node]), paths) for node in found if chosen and node != home]
+    others = [_ask(target, node, list(found[node]), paths) for node in found if chosen and node not in (home, *bare)]
+    # A node without the application has no such user. Any file that it has there is somebody else's.
+    stocks = (
+        inventory.ask(target, bare, Scope(tuple(each for each in wanted if _has_any(each, paths))), "") if paths else {}
+    )
+    used = [root for each in stocks.values() for root, content in each.contents.items() if content.files]
 
     def is_closed(place: Place, writers: Mapping[str, Sequence[str]] | None) -> bool:
         return writers is None or {*place.chosen_by}.isdisjoint(writers.get(place.path, place.chosen_by))
 
     closed = (place.path for unit, place in chosen for each in others if is_closed(place, each[unit].writers))
-    return tuple(dict.fromkeys(closed))
+    return tuple(dict.fromkeys((*closed, *used)))
+
+
+def _has_any(folder: str, paths: Sequence[str]) -> bool:
+    return any(is_within(each, folder) for each in paths)
 
 
 def judge(
@@ -202,7 +245,8 @@ def judge(
     ports = list(dict.fromkeys(port for each in here.values() for port in each.ports))
     facts += [f"Ports: {listed(ports, MAX_NAMED)}."] if ports else []
     facts += _refused(here)
-    left = [*_by_hand(here, (*proposed.cron, *left_out)), *_differences(found, proposed.folders.added)]
+    differences = tuple(_differences(found, (*proposed.folders.added, *left_out)))
+    left = [*_by_hand(here, (*proposed.cron, *left_out)), *differences]
     if ports and not has_address:
         left.append(
             f"Its clients need an address that moves with it:  "
@@ -223,6 +267,7 @@ def judge(
         tuple(places),
         disputed=tuple(_disputed(found, home, places, is_new=is_new)),
         unknown=tuple(unknown),
+        differences=differences,
     )
 
 
@@ -325,12 +370,6 @@ def _differences(found: Found, mirrored: Sequence[str]) -> Iterator[str]:
         yield f"{len(paths) - MAX_NAMED} more settings differ. See:  crm status"
 
 
-def _followed(cib: _Element) -> list[str]:
-    settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
-    claimed = (claim for each in primitives for claim in claims.of(settings, each))
-    return [each.value for each in claimed if each.kind in (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)]
-
-
 def _ask(
     target: Target, node: str, units: Sequence[str], followed: Sequence[str], foreign: Sequence[str] = ()
 ) -> dict[str, Belongings]:
@@ -342,8 +381,9 @@ def _runs(found: Mapping[str, Belongings]) -> int:
     return sum(each.running for each in found.values())
 
 
-def _claim(found: Mapping[str, Belongings]) -> tuple[int, int]:
-    return _runs(found), sum(place.written for each in found.values() for place in each.places)
+def _claim(found: Mapping[str, Belongings]) -> tuple[int, int, int]:
+    written = sum(place.written for each in found.values() for place in each.places)
+    return _runs(found), written, sum(each.installed for each in found.values())
 
 
 def _is_in(path: str, places: Sequence[str]) -> bool:

@@ -8,6 +8,7 @@ from typing import Final
 from lxml.etree import _Element
 
 from agents.common import known_agents
+from agents.common.known_agents import Kind
 from agents.runner.systemd.units import unit_name
 from crm.cib import addresses, claims
 from crm.cib.settings import Reader
@@ -87,6 +88,13 @@ def ids(elements: Iterable[_Element]) -> list[str]:
 def services(cib: _Element) -> list[Service]:
     settings = Reader(cib)
     return [Service.of(settings, each) for each in cib.iterfind("configuration/resources/*") if each.tag != "template"]
+
+
+def followed_places(cib: _Element) -> list[str]:
+    """Return all places that the cluster mirrors or mounts."""
+    settings, primitives = Reader(cib), cib.iterfind("configuration/resources//primitive")
+    claimed = (claim for each in primitives for claim in claims.of(settings, each))
+    return [each.value for each in claimed if each.kind in (Kind.MIRRORED_FOLDER, Kind.MOUNT_POINT)]
 
 
 def constraint(cib: _Element, identity: str) -> _Element | None:

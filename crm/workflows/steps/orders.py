@@ -24,6 +24,7 @@ from agents.services.guests import facts as guests
 from agents.storage.drbd import facts as drbd
 from crm.api.record import Record
 from crm.workflows.steps import table
+lazy from agents.services.units.facts import CRON_FILE
 lazy from agents.services.units.writes import ledger
 lazy from crm.api.calls import Call
 lazy from crm.api.client import COMMANDS_FOLDER
@@ -92,6 +93,30 @@ class Discovery(Order, frozen=True):
     @staticmethod
     def job(sent: Values, member: Member) -> Values:
         return {**sent, "writes": str(member.state_dir / ledger.FILE)}
+
+
+class Provisioning(Order, frozen=True):
+    """`to`: the node that is to get all. `agents.services.provisioning.manifest.Subject` explains the lists."""
+
+    to: str = ""
+    units: Lines = ()
+    data: Lines = ()
+    left: Lines = ()
+    files: Lines = ()
+    shared: Lines = ()
+    other_versions: int = 0
+
+    def to_member(self, node: str) -> Values:
+        _check_units(self.units)
+        if not self.units:
+            raise ApiError(errors.BAD_REQUEST, "units is empty; expected a name such as shop.service")
+        for file in (each for each in self.files if not CRON_FILE.fullmatch(each)):
+            raise ApiError(errors.BAD_REQUEST, f"files has {file!r}; expected a file of cron")
+        return self.to_json()
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return {**sent, "home": str(member.state_dir)}
 
 
 class Guest(Order, frozen=True):
@@ -203,6 +228,7 @@ class Fencing(_WithSettings, frozen=True):
 OF_PROGRAM: Final[dict[table.Program, type[Order]]] = {
     table.APPLICATION: Application,
     table.DISCOVERY: Discovery,
+    table.PROVISIONING: Provisioning,
     table.GUEST: Guest,
     table.NAME: Name,
     table.ACCESS: Access,

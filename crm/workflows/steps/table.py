@@ -40,6 +40,7 @@ class Step(NamedTuple):
 
 APPLICATION: Final = Program("agents.services.units", "application.step")
 DISCOVERY: Final = Program("agents.services.units", "application.discovery")
+PROVISIONING: Final = Program("agents.services.provisioning", "provisioning.step")
 GUEST: Final = Program("agents.services.guests", "guest.step")
 NAME: Final = Program("agents.network.names", "name.step")
 FOLDERS: Final = Program("agents.storage.mirror.inventory", "folders.inspect")
@@ -68,6 +69,8 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(APPLICATION, "take-cron", HOUR_S, "moved cron jobs to {units} on {node}"),
         Step(APPLICATION, "give", HOUR_S, "gave {units} back to systemd on {node}"),
     ),
+    "provisioning.compare": (Step(PROVISIONING, "compare", HOUR_S),),
+    "provisioning.apply": (Step(PROVISIONING, "apply", DAY_S, "gave {to} what {units} need, from {node}"),),
     "guest.inspect": (Step(GUEST, "find", 120), Step(GUEST, "check", 120)),
     "guest.prepare": (
         Step(GUEST, "take", 120, "took {name} over from libvirt on {node}"),

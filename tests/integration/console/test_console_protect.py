@@ -27,8 +27,6 @@ def test_the_form_protects_a_unit_and_gives_it_back() -> None:
         press(page, "Get started")
         press(page, "Protect an application")
         fill(page, {"Units": "shop", "Address": lab.service_address, "Check": "http://localhost:8080/"})
-        press(page, "Show the plan")
-        expect(page.get_by_role("alert")).to_contain_text("n2: shop.service is not installed")
         look(page, "protect-form")
         on("n2", "cat > /etc/systemd/system/shop.service")
         for node in ("n1", "n2"):

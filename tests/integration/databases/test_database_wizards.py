@@ -91,7 +91,7 @@ def test_redis_keeps_the_keys_of_both_nodes_through_a_failed_attempt(site):
     site.sh("n1", "crm resource switchover cache")
     assert site.primary(102) != old
     assert site.sh(old, f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
-    assert f"{old} has served" in site.sh("n1", "crm --force drill cache --stay 0")
+    assert f"cache has run on {old}. " in site.sh("n1", "crm --force drill cache --stay 0")
     assert site.primary(102) != old and site.sh(old, f"{use}; redis-cli -h {SUBNET}.102 get old") == "OK\nkey-of-n2"
     site.remove("cache")
 

@@ -234,7 +234,7 @@ def test_all_that_is_missing_is_listed_at_once(site: Site) -> None:
     )
     site.install("broken.service", f"{unit}EnvironmentFile=/etc/broken\nEnvironmentFile=-/etc/optional\n", "n1")
     said = site.sh("n1", "crm protect broken --ip 192.0.2.1", 1)
-    for part in ("user ghost", "/opt/prepare", "/opt/x/app.py", "/etc/broken", "n2: broken.service is not installed"):
+    for part in ("user ghost", "/opt/prepare", "/opt/x/app.py", "/etc/broken"):
         assert part in said
     assert said.count("in none of its networks") == 2 and "optional" not in said
     assert "in use by another machine" in site.sh("n1", f"crm protect broken --ip {site.lab.power_address}", 1)

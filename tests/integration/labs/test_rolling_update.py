@@ -1,12 +1,10 @@
-"""A rolling update is state of the cluster. The agent's state file tells where the service really runs.
-
-Lab machines have no sshd. Their `ssh` runs the command on the calling node, with the address in `$TARGET`.
-"""
+"""A rolling update is state of the cluster. The agent's state file tells where the service really runs."""
 
 import json
 import subprocess
 from collections.abc import Iterator
 from dataclasses import asdict
+from itertools import pairwise
 from typing import Any
 
 import pytest
@@ -28,17 +26,15 @@ location home web 1000: n2
 def made() -> Iterator[LabCluster]:
     with make_labs() as make:
         made = make()
-        ssh = made.lab.shared / "ssh"
-        ssh.write_text('#!/bin/sh\nTARGET=$5 exec sh -c "$7"\n')
-        ssh.chmod(0o755)
         made.configure(SERVICE)
         made.wait_idle("n1")
         yield made
 
 
 def update(made: LabCluster, node: str, *words: str) -> subprocess.CompletedProcess[str]:
-    script = f'cd {made.lab.shared} && PATH=$PWD:$PATH exec crm cluster update "$@"'
-    return cluster.run(made.lab, node, ["sh", "-c", script, "sh", *words], text=True, capture_output=True)
+    """The command of `--run` works in the lab's shared folder."""
+    typed = [f"cd {made.lab.shared}; {each}" if option == "--run" else each for option, each in pairwise(("", *words))]
+    return cluster.run(made.lab, node, ["crm", "cluster", "update", *typed], text=True, capture_output=True)
 
 
 def servers(made: LabCluster) -> list[str]:
@@ -52,7 +48,7 @@ def status(made: LabCluster, node: str) -> Any:
 
 def test_a_stopped_update_survives_a_power_cut_and_a_file_and_goes_on_elsewhere(made: LabCluster) -> None:
     before = made.crm("n1", "configure", "show").stdout
-    stopped = update(made, "n1", "--run", "echo hunter2; test -e repaired && echo ${TARGET:-here} >>updated")
+    stopped = update(made, "n1", "--run", "echo hunter2; test -e repaired && uname -n >>updated")
     assert "n2: the command ended with code 1" in stopped.stderr
     assert "hunter2" not in made.crm("n1", "configure", "show", "xml").stdout
     during = made.crm("n1", "configure", "show").stdout
@@ -71,7 +67,7 @@ def test_a_stopped_update_survives_a_power_cut_and_a_file_and_goes_on_elsewhere(
     (made.lab.shared / "repaired").touch()
     resumed = update(made, "n2", "--resume")
     assert "all done: n2, n1" in resumed.stdout, resumed.stderr
-    assert [line == "here" for line in (made.lab.shared / "updated").read_text().split()] == [True, False]
+    assert (made.lab.shared / "updated").read_text().split() == ["n2", "n1"]
     assert made.crm("n1", "configure", "show").stdout == before
     assert (servers(made), status(made, "n1")["update"]) == (["n2"], None)
 

@@ -67,6 +67,7 @@ def network(tmp_path_factory: pytest.TempPathFactory, package: Path) -> Iterator
     They have only the programs that the page's `apt-get` brings. So a test fails if the page forgets a package.
     """
     installed = re.search(r"^    apt-get install -y \S+\.deb (.*)$", PAGES, re.MULTILINE)[1].split()
+    installed.append("nginx-light")  # These servers have no source of packages, so both have the application already.
     for field in ("Depends", "Recommends"):
         wanted = subprocess.check_output(["dpkg-deb", "--field", package, field], text=True)
         # apt takes the first of several alternatives that the distribution has.

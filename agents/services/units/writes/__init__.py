@@ -3,6 +3,7 @@
     observer    takes the kernel's events, within a share of one processor
     disks       which file systems it watches
     writers     which unit a process belongs to, also after its end
+    reads       which files in /etc they read
     ledger      what each unit has written, within limits
     places      the folder that stands for a written file
     layers      what a container has written outside its volumes

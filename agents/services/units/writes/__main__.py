@@ -29,7 +29,7 @@ def _serve(observer: Observer) -> None:
     rest = rest_s(0)
     while True:
         # The daemon sends an order only after the answer to the last one, so no line hides in the buffer.
-        select.select([sys.stdin, observer.events], [], [])
+        select.select([sys.stdin, observer.events, observer.reads.events], [], [])
         began_s = _used_s()
         if not select.select([sys.stdin], [], [], rest)[0]:
             if news := observer.take():

@@ -18,6 +18,7 @@ from agents.common.linux import fanotify
 from agents.common.linux.recent_forks import RecentForks
 from agents.services.units import dispensable
 from agents.services.units.writes import disks, ledger
+from agents.services.units.writes.reads import Reads
 from agents.services.units.writes.writers import Writer, Writers
 from agents.storage.mirror.scope import is_within
 
@@ -71,6 +72,7 @@ class Observer:
 
     def __init__(self, file: str, wait: Callable[[float], object] = time.sleep) -> None:
         self.events = fanotify.create()
+        self.reads = Reads()
         self._file, self._wait, self._ledger = file, wait, ledger.load(file)
         self._disks, self._gaps = disks.Disks(self.events), Gaps(time.monotonic())
         self._began_s = time.time() - _CLOCK_TICK_S
@@ -102,6 +104,8 @@ class Observer:
         self._ledger = {unit: self._ledger.get(unit) or ledger.Written() for unit in order.units}
         for each in self._ledger.values():
             each.keep(lambda file: not self._followed_top(file) and os.path.lexists(file))
+            each.read = list(filter(os.path.lexists, each.read))
+        self.reads.watch()
         self._disks.watch(order.mounted)
 
     def take(self, stopped: str = "") -> set[str]:
@@ -118,6 +122,11 @@ class Observer:
                 self._gaps.on_loss(time.monotonic())
                 continue
             self._sort_out(descriptors, pids, writers, held)
+        for unit, path in self.reads.take(writers):
+            if path not in (known := self._ledger[unit].read) and len(known) < ledger.MAX_READ:
+                known.append(path)
+                self._is_changed = True
+                self._news.add(unit)
         if any(writer.unit != stopped for _, writer in held):
             self._wait(RENAME_S)
         for descriptor, writer in held:

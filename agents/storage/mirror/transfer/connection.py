@@ -70,10 +70,11 @@ class Link:
 
     def __init__(self, plain: socket.socket, context: ssl.SSLContext) -> None:
         plain.settimeout(GREETING_S)
-        plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
-        for option in (socket.TCP_NODELAY, socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL):
-            plain.setsockopt(socket.IPPROTO_TCP, option, 1)
-        plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_S * 1000)
+        if plain.family != socket.AF_UNIX:  # The daemons watch a tunnel.
+            plain.setsockopt(socket.SOL_SOCKET, socket.SO_KEEPALIVE, 1)
+            for option in (socket.TCP_NODELAY, socket.TCP_KEEPIDLE, socket.TCP_KEEPINTVL):
+                plain.setsockopt(socket.IPPROTO_TCP, option, 1)
+            plain.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, DEAD_S * 1000)
         server = context.protocol == ssl.PROTOCOL_TLS_SERVER
         self._tls = context.wrap_socket(plain, server_side=server, do_handshake_on_connect=False)
         self._received = bytearray()

@@ -143,6 +143,17 @@ class Driver:
         for each in self._applications:
             line = each.with_volume.replace("crm ", "crm --force ") if self._on_volume else each.commands
             self._hosts.sh(self._active, line if self._on_volume else f"{line.rstrip()} {STORES}")
+        self._prepare_clients()
+
+    def protect_from_one(self) -> None:
+        """Name only the first unit and the address. The command finds the rest, and builds the spare."""
+        for each in self._applications:
+            line = re.sub(r"--(folder|source) \S+", "", each.commands.rstrip())
+            line = line.replace(f"crm protect {' '.join(each.units)}", f"crm --force protect {each.service}")
+            self._note(self._hosts.sh(self._active, f"exec 2>&1\n{line} {STORES}"))
+        self._prepare_clients()
+
+    def _prepare_clients(self) -> None:
         with self._inside() as threads:
             for record in self._records:
                 threads.submit(record.client.prepare).result()

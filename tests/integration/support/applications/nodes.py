@@ -9,8 +9,8 @@ from contextlib import contextmanager
 from conftest import make_labs
 from hosting.hosts import Hosts
 
-from applications import page
-from applications.packages import download, installation, settings
+from applications import bare, page
+from applications.packages import download, download_others, installation, settings
 from applications.table import Application
 from crm.shell.lab.layout import Timers
 
@@ -38,6 +38,23 @@ def installed(applications: Sequence[Application]) -> Iterator[Hosts]:
             f'ip={lab.power_address} ipport={lab.power_port()} pcmk_host_list="n1 n2"\n'
         )
         made.wait_idle("n1")
+        yield made
+
+
+@contextmanager
+def installed_on_one(applications: Sequence[Application]) -> Iterator[Hosts]:
+    """Yield a cluster in which n2 has nothing of the applications, apart from what the host itself has installed."""
+    packages = " ".join(each.packages for each in applications)
+    with bare.servers(packages.split()) as made:
+        download_others(applications, made.lab.shared)
+        made.sh("n1", settings("node"))
+        bare.install(made, packages)
+        for each in applications:
+            program = f"install {made.lab.shared}/{each.conda}/bin/{each.conda} /usr/local/bin" if each.conda else ""
+            printed = page.commands(each.name, page.When.EACH_NODE)
+            made.sh("n1", f"{program}\n{settings(each.service)}\n{printed}\n{each.more_settings}")
+        units = " ".join(unit for each in applications for unit in each.units)
+        made.sh("n1", f"systemctl daemon-reload; systemctl start {units}; sync -f /etc")
         yield made
 
 

@@ -33,6 +33,11 @@ def _apt(applications: Sequence[Application], folder: Path) -> str:
 def download(applications: Sequence[Application], folder: Path, *more: str) -> None:
     (folder / "partial").mkdir()
     subprocess.run([*_apt(applications, folder).split(), "--download-only", *more], check=True)
+    download_others(applications, folder)
+
+
+def download_others(applications: Sequence[Application], folder: Path) -> None:
+    """Download the programs that are no packages of Debian."""
     for name in (each.conda for each in applications if each.conda):
         subprocess.run(
             ["micromamba", "create", "-qy", "-p", folder / name, "-c", "conda-forge", "--no-deps", name], check=True

@@ -20,11 +20,11 @@ def test_the_vigil_toml_of_one_node_is_not_copied_to_others(
 ) -> None:
     copied: list[bytes] = []
 
-    def over_ssh(host: object, command: str, data: bytes) -> subprocess.CompletedProcess[bytes]:
+    def on_host(host: object, command: str, data: bytes) -> subprocess.CompletedProcess[bytes]:
         copied.append(data)
         return subprocess.CompletedProcess(command, 0, b"", b"")
 
-    monkeypatch.setattr(all_nodes, "over_ssh", over_ssh)
+    monkeypatch.setattr(all_nodes, "on_host", on_host)
     monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
     file = tmp_path / "vigil.toml"
     file.write_text(
@@ -43,10 +43,10 @@ def test_a_copy_has_the_rights_of_the_file_and_of_its_folder(
 ) -> None:
     here, there = tmp_path / "on a/shop.conf", tmp_path / "on b/shop.conf"
 
-    def over_ssh(host: object, command: str, data: bytes | None) -> subprocess.CompletedProcess[bytes]:
+    def on_host(host: object, command: str, data: bytes | None) -> subprocess.CompletedProcess[bytes]:
         return subprocess.run(["sh", "-c", command.replace("/on a", "/on b")], input=data, capture_output=True)
 
-    monkeypatch.setattr(all_nodes, "over_ssh", over_ssh)
+    monkeypatch.setattr(all_nodes, "on_host", on_host)
     monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
     here.parent.mkdir(0o750)
     here.write_text("port=1")

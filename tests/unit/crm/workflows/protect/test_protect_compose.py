@@ -59,7 +59,7 @@ class Cluster(model.Cluster):
             runs = node in self.where("shop") if self.phase is not None else node == "n2" and self.is_adopted
             unit = (
                 Unit(UNIT, running=runs, definition="x")
-                if node in self.installed
+                if node in self.installed or params["units"] == "docker.service"
                 else Unit(UNIT, obstacles=[HostProblem(Unmet.OTHER, "not installed")])
             )
             return asdict(Machine(dict.fromkeys(params["units"].split(), unit), Address()))

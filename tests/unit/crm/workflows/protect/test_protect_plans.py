@@ -53,6 +53,8 @@ class Nodes:
             return {"node": "n1"}
         if method == "cib.apply":
             raise ApiError(errors.INVALID, "refused")
+        if method == "provisioning.compare":
+            return {"is_older": True}
         if method == "application.prepare":
             return self.changes.append(f"{params['step']} {node}")
         if method == "application.discover":
