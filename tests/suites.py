@@ -63,7 +63,7 @@ _ROWS = {
     "hosting": "agents/services/guests",
     "providers": "agents/providers agents/network/cloud crm/shell/lab/provider docs/recipes/hetzner.md docs/recipes/aws.md",
     "labs contracts applications hosting storage": "agents/runner/containers agents/runner/repair",
-    "storage": "agents/storage crm/workflows/protect/data",
+    "storage": "agents/storage agents/backup crm/workflows/backup crm/workflows/protect/data",
     "hosting storage": "agents/services/compose crm/workflows/protect/compose",
     "providers labs": "agents/network/names agents/network/probe_port.py crm/workflows/protect/access",
     "recipes": "agents/network crm/health/metrics",

@@ -222,10 +222,12 @@ PROBE_PORT: Final = Row(
     leads_clients=True,
 )
 DNS_NAME: Final = Row("DNSName", "vigil", (Claim(Kind.DNS_NAME, ("name",)),), holds_data=False, leads_clients=True)
+BACKUP: Final = Row("Backup", "vigil", holds_data=False)
 ROUTE: Final = Row("Route")
 _OWN: Final = (
     *(POSTGRESQL, MARIADB, FOLDERS, METER, SERVICE_CHECK, MACHINE, CONTAINER, DIRECTOR, ROUTING, ROUTED_ADDRESS),
     ADDRESSES,
+    BACKUP,
     CLOUD_ADDRESS,
     VOLUME,
     *(PROBE_PORT, DNS_NAME),

@@ -18,6 +18,7 @@ TUNNEL: Final = "a tunnel between members"
 
 SINCE: Final[Mapping[str, str]] = {
     END_OF_MOVES: "0.7.0",
+    "ocf:vigil:Backup": "0.7.0",
     "ocf:vigil:Replication disposable": "0.7.0",
     "ocf:vigil:DNSName resolvers": "0.7.0",
     LISTEN_ON_LINKS: "0.7.0",

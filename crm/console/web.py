@@ -46,6 +46,7 @@ PAGES: Final = (
     ("/", "Overview"),
     ("/history", "History"),
     ("/availability", "Availability"),
+    ("/backups", "Backups"),
     ("/what-if", "What if?"),
     ("/configuration", "Configuration"),
 )

@@ -72,6 +72,13 @@ class Code(StrEnum):
     ROUTE_UNCONFIRMED = "route-unconfirmed"
     ROUTE_WITHDRAWN = "route-withdrawn"
     ROUTER_SESSION_DOWN = "router-session-down"
+    BACKUP_AGES = "backup-ages"
+    BACKUP_FAILED = "backup-failed"
+    BACKUP_OLD = "backup-old"
+    BACKUP_UNPROVEN = "backup-unproven"
+    BACKUP_UNUSABLE = "backup-unusable"
+    BACKUP_INCOMPLETE = "backup-incomplete"
+    RESTORE_UNFINISHED = "restore-unfinished"
     NAME_CONFIRMED = "name-confirmed"
     NAME_UNCONFIRMED = "name-unconfirmed"
     NAME_WRONG = "name-wrong"
@@ -147,6 +154,7 @@ _unknown = partial(Row, Impact.OTHER, health=Health.UNKNOWN)
 _ordered = partial(Row, heading=Heading.WORK, patience=Patience.NEVER)
 _data = partial(Row, Impact.DATA, Heading.DATA)
 _of_keeper = partial(Row, heading=Heading.DATA, evidence=Evidence.INSTANCE, incidental=True)
+_backup = partial(_data, update=InUpdate.GOES_ON, incidental=True)
 _failover = partial(Row, Impact.FAILOVER, Heading.FAILOVER)
 _fencing = partial(Row, Impact.FAILOVER, Heading.FENCING, becomes=_BAD_FENCING)
 _node = partial(Row, Impact.FAILOVER, Heading.NODES)
@@ -230,6 +238,14 @@ ROWS: Final[Mapping[str, Row]] = {
     Code.ROUTE_UNCONFIRMED: Row(Impact.CLIENTS, Heading.ROUTES, Evidence.INSTANCE, becomes=(Code.ROUTE_WITHDRAWN,)),
     Code.ROUTE_WITHDRAWN: _outage(Heading.ROUTES, Evidence.INSTANCE, becomes=(Code.ROUTE_UNCONFIRMED,)),
     Code.ROUTER_SESSION_DOWN: Row(Impact.FAILOVER, Heading.ROUTES, Evidence.SESSIONS),
+    # backups
+    Code.BACKUP_AGES: Row(Impact.OTHER, Heading.DATA, remedy=NOTHING, incidental=True),
+    Code.BACKUP_FAILED: _backup(becomes=(Code.BACKUP_OLD,)),
+    Code.BACKUP_OLD: _backup(patience=Patience.LONG, becomes=(Code.BACKUP_FAILED,)),
+    Code.BACKUP_UNPROVEN: _backup(patience=Patience.LONG, becomes=(Code.BACKUP_UNUSABLE,)),
+    Code.BACKUP_UNUSABLE: _backup(becomes=(Code.BACKUP_UNPROVEN,)),
+    Code.BACKUP_INCOMPLETE: _backup(patience=Patience.LONG),
+    Code.RESTORE_UNFINISHED: Row(Impact.CLIENTS, Heading.WORK, patience=Patience.LONG, update=InUpdate.STOPS),
     # DNS names
     Code.NAME_CONFIRMED: Row(Impact.OTHER, Heading.CLIENTS, remedy=NOTHING),
     Code.NAME_UNCONFIRMED: Row(Impact.CLIENTS, Heading.CLIENTS, Evidence.SERVICE, becomes=(Code.NAME_WRONG,)),

@@ -34,6 +34,7 @@ from crm.policy.assign import assign
 from crm.policy.assign.identity import alike_unique_clones, keep_running_instances
 from crm.policy.assign.new_members import with_newcomers_banned
 from crm.policy.constraints import move_ends
+from crm.policy.constraints.backup_holds import with_backup_holds
 from crm.policy.constraints.held_back import with_holds
 from crm.policy.constraints.model import Colocation, Locations
 from crm.policy.constraints.order import declare_constraints
@@ -190,7 +191,7 @@ def _decide(
         refused_migrations.hold(state, held)
         constraints = read_constraints(state, ignored)
         safe = with_newcomers_banned(state, with_namesakes_banned(state, constraints.locations))
-        constraints = replace(constraints, locations=with_holds(state, safe))
+        constraints = replace(constraints, locations=with_backup_holds(state, with_holds(state, safe)))
         return state, replace(constraints, locations=with_unfit_avoided(state, constraints))
 
     held: frozenset[str] = frozenset()

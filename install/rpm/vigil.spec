@@ -23,7 +23,7 @@ Requires:       %{interpreter}
 Requires:       libc.so.6(GLIBC_2.26)(64bit)
 %endif
 Requires:       libstdc++.so.6()(64bit), libpam.so.0()(64bit), (iproute or iproute2), /usr/sbin/useradd
-Recommends:     resource-agents, (fence-agents-all or fence-agents), nftables, rsync
+Recommends:     resource-agents, (fence-agents-all or fence-agents), nftables, rsync, restic
 Suggests:       bird
 
 %description

@@ -18,7 +18,7 @@ from volume_service import PATIENT
 ADDRESS = "10.77.0.100"
 CONTAINERS = ["shop-db-1", "shop-web-1", "shop-worker-1"]
 DATABASE = "/var/lib/docker/volumes/shop_rows/_data"
-_PROGRAMS = (
+PROGRAMS = (
     *(f"usr/bin/{each}" for each in ("docker", "containerd", "containerd-shim-runc-v2", "docker-registry")),
     *(f"usr/sbin/{each}" for each in ("dockerd", "docker-proxy")),
     *(f"usr/libexec/docker/cli-plugins/docker-{each}" for each in ("compose", "buildx")),
@@ -117,14 +117,18 @@ def with_docker(rig: Rig) -> None:
     unpack(rig, [Application("docker", "docker.io containerd busybox-static", "", {})])
 
 
-def with_newer_docker(rig: Rig) -> None:
+def install_newer_docker(rig: Rig) -> None:
     newer = rig_image.unpacked("newer-docker")
-    for each in _PROGRAMS:
+    for each in PROGRAMS:
         rig.install(newer / each, f"/{each}")
     if shutil.which("micromamba"):
         rig.install(
             rig_image.unpacked("newer-compose") / "docker-compose", "/usr/libexec/docker/cli-plugins/docker-compose"
         )
+
+
+def with_newer_docker(rig: Rig) -> None:
+    install_newer_docker(rig)
     rig.each(_NODE)
 
 

@@ -39,12 +39,12 @@ op_defaults timeout=600s
 
 
 @cache
-def _home() -> Path:
+def home() -> Path:
     if KEPT:
         return Path(KEPT).resolve()
-    home = Path(tempfile.mkdtemp(prefix="rig-", dir="/var/tmp"))
-    atexit.register(shutil.rmtree, home)
-    return home
+    made = Path(tempfile.mkdtemp(prefix="rig-", dir="/var/tmp"))
+    atexit.register(shutil.rmtree, made)
+    return made
 
 
 @cache
@@ -52,7 +52,7 @@ def user_mode_files() -> Path | str:
     """Return the files of User-mode Linux if it boots here, else ""."""
     if os.environ.get("VIGIL_RIG_EMULATED"):
         return ""
-    rig = Rig(_home())
+    rig = Rig(home())
     rig_image.build(rig.image)
     try:
         rig.up(os.getpid(), files := rig_image.unpacked("user-mode"))
@@ -69,7 +69,7 @@ def user_mode_files() -> Path | str:
 
 @contextlib.contextmanager
 def machines(*stages: Callable[[Rig], object], user_mode: bool = False) -> Iterator[Rig]:
-    rig, files = Rig(_home()), user_mode_files() if user_mode else ""
+    rig, files = Rig(home()), user_mode_files() if user_mode else ""
     rig_image.build(rig.image)
     names = ["-".join(stage.__name__ for stage in stages[: count + 1]) for count in range(len(stages))]
     saved = (count + 1 for count, name in enumerate(names) if (rig.snapshots / name).exists() and not files)

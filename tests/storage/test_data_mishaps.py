@@ -7,9 +7,8 @@ import pytest
 from rig import NODES, REPLICATION, Rig
 from rig_client import Client, writing
 from rig_faults import bring_back, cut_power, other
-from rig_image import PROJECT
 from rig_stages import MARKS, booted, clustered, joined, machines, settle
-from volume_service import SMALL, assert_whole, await_copy, impatient, installed, new_machine
+from volume_service import SMALL, assert_whole, await_copy, impatient, installed
 
 pytestmark = [pytest.mark.extended, *MARKS]
 HELPER = "/sys/module/drbd/parameters/usermode_helper"
@@ -37,15 +36,6 @@ def pair(site: tuple[Rig, Client]) -> Iterator[tuple[Rig, Client, str]]:
 
 def said(rig: Rig, node: str, line: str) -> str:
     return " ".join(rig.attempt(node, f"exec 2>&1; COLUMNS=400 {line}").stdout.split())
-
-
-def page(heading: str) -> str:
-    """Return the commands of a section of the page on backups, for the service `rows`."""
-    section = (PROJECT / "docs/guide/backup.md").read_text().split(f"### {heading}\n")[1].split("\n#")[0]
-    (lines,) = re.findall(r"(?s)```sh\n(.*?)```", section)
-    lines = lines.replace("--data /var/lib/gitea", "--data /srv/data --data '/srv/more files' --data-size 100M")
-    lines = lines.replace("var/lib/gitea", "srv/data 'srv/more files'")
-    return "set -e\n" + lines.replace("gitea", "rows").replace("alpha", "n1")
 
 
 def test_the_checks_find_a_handler_that_the_kernel_cannot_run(pair) -> None:
@@ -141,23 +131,3 @@ def test_a_destroyed_superblock_is_repaired_from_its_backup(pair) -> None:
     rig.wait(home, "COLUMNS=400 crm status | grep 'crm data repair rows'")
     assert "is sound again" in said(rig, home, "crm --force data repair rows")
     assert client.server()
-
-
-def test_the_page_on_backups_brings_the_service_to_new_machines(pair) -> None:
-    rig, client, home = pair
-    with client.paused():
-        rig.run(home, page("Back up the files"))
-        rig.run(home, "echo a long password > password")
-        assert "guide/backup" in said(rig, home, "crm cluster backup site.backup --force --password-file password")
-        archive = rig.run(home, "tar -c rows.tar site.backup password | base64")
-        for node in NODES:
-            rig.off(node)
-        for node in NODES:
-            new_machine(rig, node)
-        before = rig.fencings()
-        rig.each("base64 -d | tar -x && crm cluster restore site.backup --password-file password", archive)
-        joined(rig)
-        settle(rig)
-        rig.run("n1", page("Restore the files on new machines"))
-    assert rig.fencings() == before
-    client.server()

@@ -17,6 +17,7 @@ OTHER_PROGRAMS = (
     *(
         "agents/runner/diagnosis/agent_output.py",
         "agents/runner/command.py",
+        "agents/backup/restic.py",
         "agents/storage/drbd/handler_proof.py",
         "agents/common/linux/dlm.py",
         "agents/services/guests/programs.py",

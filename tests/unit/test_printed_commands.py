@@ -30,9 +30,11 @@ OWN_QUOTES = (
     ),
     *("crm/shell/cluster/all_nodes.py", "crm/shell/installation/", "crm/shell/lab/", "crm/workflows/migration/"),
     *("crm/workflows/fencing/machine.py", "crm/workflows/protect/folders/adopt.py"),
+    *("agents/backup/repository.py", "crm/workflows/backup/moving.py"),
     # Vigil reads these lines back with shlex, which lacks the shell's $'...'.
     *("crm/admin/commands/forms.py", "crm/admin/editing/same_commands.py", "crm/console/", "crm/workflows/wizards/"),
     *("crm/workflows/protect/guests/request.py", "crm/workflows/protect/leaving.py", "crm/cib/records/local_data.py"),
+    "crm/cib/records/backups.py",
 )
 
 

@@ -116,10 +116,10 @@ def read(project: str) -> Record | None:
 
 def read_copy(project: str) -> Record | None:
     """Return this node's record, even if it is only a spare's copy."""
-    return _read(facts.HOME / project / FILE)
+    return read_file(facts.HOME / project / FILE)
 
 
-def _read(file: Path) -> Record | None:
+def read_file(file: Path) -> Record | None:
     with suppress(FileNotFoundError):
         values = json.loads(file.read_bytes())
         made: Record = known(Record, {**values, "invocation": known(Invocation, values["invocation"])})
@@ -138,7 +138,7 @@ def change(project: str, edit: Callable[[Record], Record], first: Record | None 
     try:
         fcntl.flock(folder, fcntl.LOCK_EX)
         file = Path(f"/proc/self/fd/{folder}/{FILE}")
-        if (base := (before := _read(file)) or first) is None:
+        if (base := (before := read_file(file)) or first) is None:
             return None
         if (after := edit(base)) != before:
             # The mirror would take a file that is rewritten in place for a database.

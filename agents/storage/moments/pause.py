@@ -2,7 +2,7 @@
 
 The kernel lets them go when this process ends, however it ends. So no crash can leave an application frozen, as it
 could with SIGSTOP or with the freezer of a control group. A timer uses that: it kills this process at the limit. Only
-the process of `camera` may call this, with its one thread.
+a process that does nothing but take moments may call this, from its main thread.
 """
 
 import math
@@ -18,9 +18,9 @@ from agents.common.linux.syscalls import by_library
 from agents.storage.moments.image import TooSlow
 
 WORK_S: Final = 0.07
-"""The work in a pause ends after this time."""
-LIMIT_S: Final = 0.1
-"""If it hangs, the kernel ends the pause after this time."""
+"""By default, the work in a pause ends after this time."""
+OVERRUN_S: Final = 0.03
+"""If it hangs, the kernel ends the pause so much later."""
 ARRIVAL_S: Final = 1.0
 """Time for the first thread to end its system call, such as a flush. Until then, nothing is held."""
 FAREWELL_S: Final = 10.0
@@ -33,9 +33,9 @@ _ALL_THREADS: Final = 0x40000000  # __WALL
 class Pause:
     """`taken_s`: for how long the threads were held."""
 
-    def __init__(self, pids: Collection[int]) -> None:
+    def __init__(self, pids: Collection[int], work_s: float = WORK_S) -> None:
         self.taken_s = 0.0
-        self._pids = pids
+        self._pids, self._work_s = pids, work_s
         self._began = math.inf
         self._seen: set[int] = set()
         self._awaited: set[int] = set()
@@ -48,7 +48,7 @@ class Pause:
         with _urgently():
             try:
                 self._stop_all()
-                yield min(self._began, time.monotonic()) + WORK_S
+                yield min(self._began, time.monotonic()) + self._work_s
             finally:
                 self._let_go()
                 signal.setitimer(signal.ITIMER_REAL, FAREWELL_S)
@@ -69,8 +69,8 @@ class Pause:
                 self._collect()
                 if self._held and self._began == math.inf:
                     self._began = time.monotonic()
-                    signal.setitimer(signal.ITIMER_REAL, LIMIT_S)
-                if time.monotonic() > min(self._began + WORK_S, asked + ARRIVAL_S):
+                    signal.setitimer(signal.ITIMER_REAL, self._work_s + OVERRUN_S)
+                if time.monotonic() > min(self._began + self._work_s, asked + ARRIVAL_S):
                     raise TooSlow
                 if self._awaited:
                     time.sleep(POLL_S)

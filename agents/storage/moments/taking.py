@@ -32,7 +32,7 @@ SHORTCUTS: Final = 10
 """After a moment that has needed a pause, so many begin with one. The passes before it would only cost time."""
 SETTLED_NS: Final = 2 * 10**9
 """A file that was younger at its comparison is compared again for the next moment, whatever its stamp says."""
-_COARSE_CLOCK: Final = 5  # CLOCK_REALTIME_COARSE, from which files get their times
+COARSE_CLOCK: Final = 5  # CLOCK_REALTIME_COARSE, from which files get their times
 _SECOND_NS: Final = 10**9
 _ABSENT: Final = (FileNotFoundError, NotADirectoryError)
 
@@ -78,9 +78,10 @@ def stamp_of(found: os.stat_result) -> str:
 
 
 class Taker:
-    """`paused_s`: the pauses of the last attempt."""
+    """`paused_s`: the pauses of the last attempt. `work_s`: the longest one that is allowed."""
 
-    def __init__(self, top: str) -> None:
+    def __init__(self, top: str, work_s: float = WORK_S) -> None:
+        self._work_s = work_s
         self.paused_s: list[float] = []
         self._image, self._writers = Image(top), Writers()
         self._seen: dict[str, _Seen] = {}
@@ -147,7 +148,8 @@ class Taker:
         worst = max(sorted(busy), key=lambda name: self._cost_s([name]))
         if not self._writers.pids:
             raise NoMoment(f"{worst} is written all the time, by processes that do not keep it open")
-        raise NoMoment(f"{worst} is written all the time, and cannot be compared in a pause of {WORK_S * 1000:.0f} ms")
+        pause_ms = self._work_s * 1000
+        raise NoMoment(f"{worst} is written all the time, and cannot be compared in a pause of {pause_ms:.0f} ms")
 
     def _takes_shortcut(self) -> bool:
         """Return whether a pause at once has given the moment."""
@@ -163,7 +165,7 @@ class Taker:
         return [name for name, each in self._list().items() if self._is_due(name, each)]
 
     def _fits_into_pause(self, names: Collection[str]) -> bool:
-        return bool(self._writers.pids) and self._cost_s(names) < WORK_S
+        return bool(self._writers.pids) and self._cost_s(names) < self._work_s
 
     def _search(self, *, fully: bool = False) -> None:
         self._writers.search({name: each.st_ino for name, each in self._list().items()}, fully=fully)
@@ -177,7 +179,7 @@ class Taker:
         return busy | (self._writers.mapped if is_first else self._writers.mapped & self._image.written)
 
     def _paused_pass(self) -> set[str]:
-        pause = Pause(self._writers.pids)
+        pause = Pause(self._writers.pids, self._work_s)
         try:
             with pause.holding() as deadline:
                 busy = self._pass(deadline)
@@ -197,7 +199,7 @@ class Taker:
         """Return the files that have changed meanwhile. `deadline`: the end of the pause, if there is one."""
         before = self._list(deadline)
         due = {name: each for name, each in before.items() if self._is_due(name, each)}
-        _await_next_time(due.values(), deadline)
+        await_next_time(due.values(), deadline)
         for name, found in due.items():
             with suppress(*_ABSENT):
                 self._read(name, found, deadline)
@@ -279,13 +281,13 @@ def _opened(name: str) -> Iterator[int]:
         os.close(descriptor)
 
 
-def _await_next_time(files: Collection[os.stat_result], deadline: float | None) -> None:
+def await_next_time(files: Collection[os.stat_result], deadline: float | None) -> None:
     """Wait until a further write would give each of these files another time. Raise TooSlow."""
     # Some file systems have only whole seconds.
     ends = (each.st_ctime_ns + (0 if each.st_ctime_ns % _SECOND_NS else _SECOND_NS) for each in files)
     horizon_ns = time.time_ns() + _SECOND_NS  # A later time is from before a change of the clock.
     end_ns = max((each for each in ends if each <= horizon_ns), default=0)
-    while 0 <= end_ns - time.clock_gettime_ns(_COARSE_CLOCK) <= 2 * _SECOND_NS:
+    while 0 <= end_ns - time.clock_gettime_ns(COARSE_CLOCK) <= 2 * _SECOND_NS:
         _check_time(deadline)
         time.sleep(0.0005)
 

@@ -50,7 +50,7 @@ async def drill(console: Console, request: web.Request, visitor: Visitor) -> web
             risks=made.risks,
         )
 
-    return await _ask_or_begin(console, request, visitor, f"Run a drill of {name}", make)
+    return await ask_or_begin(console, request, visitor, f"Run a drill of {name}", make)
 
 
 async def restore(console: Console, request: web.Request, visitor: Visitor) -> web.StreamResponse:
@@ -79,10 +79,10 @@ async def restore(console: Console, request: web.Request, visitor: Visitor) -> w
         unasked = tuple(f"{why}. What it keeps is left out." for why in kept.unasked.values())
         return Work(mirror.service, line, tuple(steps), proof=perform, warnings=unasked)
 
-    return await _ask_or_begin(console, request, visitor, f"Restore files of {name}", make)
+    return await ask_or_begin(console, request, visitor, f"Restore files of {name}", make)
 
 
-async def _ask_or_begin(
+async def ask_or_begin(
     console: Console, request: web.Request, visitor: Visitor, title: str, make: Callable[[Target], Work]
 ) -> web.StreamResponse:
     sent = await request.post()

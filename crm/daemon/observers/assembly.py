@@ -20,6 +20,7 @@ from crm.core.events import follow, given_reasons, select
 from crm.daemon.auth.access import name_of
 from crm.daemon.base import clock
 from crm.daemon.base.clock import epoch_s
+from crm.daemon.executor.backup_readers import BackupReaders
 from crm.daemon.executor.unit_guards import UnitGuards
 from crm.daemon.node.assembly import Node
 from crm.daemon.observers.agentlog import AgentLog
@@ -78,6 +79,7 @@ class Observers:
         node.journal.listeners.append(self._timer_runs.on_record)
         node.executing.preparations.append(self._timer_runs.before_start)
         self._volumes, self._units = VolumeGuard(node), UnitGuards(settings.node_name, node.executing, self._read_units)
+        node.executing.guards.append(BackupReaders(settings.run_dir))
         # The holds come last, so that an operation that another guard refuses closes no address.
         node.executing.guards += [self._volumes, self._units, self._conditions, self._clients.holds]
         node.executing.reconfigured.append(self._units.on_configuration)

@@ -4,7 +4,7 @@ from lxml import etree
 
 from crm.admin.verbs.tickets import tickets_in
 from crm.api.status_answer import StatusAnswer
-from crm.health.metrics import pacemaker, services
+from crm.health.metrics import backups, pacemaker, services
 from crm.health.metrics.exposition import Family, gauge
 from crm.health.row import Health
 from crm.health.status.read import of_state
@@ -34,6 +34,7 @@ def with_cluster(document: etree._Element, overview: StatusAnswer | None, epoch_
         services.of_services(status),
         *services.of_tickets(tickets_in(document)),
         *services.of_standbys(status.standbys, epoch_s),
+        *backups.of_backups(document),
         ages,
         findings,
         faults,

@@ -18,7 +18,7 @@ from crm.cib.records import slow_stops
 from crm.cib.validation.member_names import misnamed
 from crm.cib.windows import Scope, windows
 from crm.config.releases import is_older
-from crm.health import exposures
+from crm.health import backups, exposures
 from crm.health.codes import ROWS, Code
 from crm.health.finding import Finding, worst_first
 from crm.health.remedy import Remedy, Step
@@ -101,6 +101,7 @@ def read(state: ClusterState, about: StatusAnswer, *, quorate: bool, live: bool)
     found.extend(exposures.read(state))
     found.extend(routes.read(state))
     found.extend(names.read(state))
+    found.extend(backups.read(state))
     found.extend(maintenance_pages.read(state))
     found.extend(_slow_stops(state))
     found.extend(blocked_shutdown.read(state, about, [each for each in found if each.code is Code.FENCING_WAITS]))

@@ -54,7 +54,7 @@ def backup(
     """Write the cluster's settings, keys, configuration and secrets to one encrypted file."""
     shell = shell_of(context)
     document = _collect(shell, config)
-    data = backup_file.pack(document, _password(password_file, new=True))
+    data = backup_file.pack(document, read_password(password_file, new=True))
     setup.write_all([setup.File(file.absolute(), data, 0o600)], force=force or shell.force)
     shell.say(
         f"{file}: cluster {document['cluster']}, {len(data)} bytes, encrypted. "
@@ -64,7 +64,7 @@ def backup(
         f"to create the cluster from it, on each new node:  {program()} cluster restore {command_line([file.name])}"
     )
     if names := _on_volumes(document):
-        shell.warn(f"the file has no data of {names}. To save those of a volume:  crm help guide/backup")
+        shell.warn(f"the file has no data of {names}. To save those, too:  crm help guide/backup")
 
 
 def _collect(shell: Shell, config: str) -> dict[str, Any]:
@@ -160,7 +160,7 @@ def restore(
     except OSError as error:
         raise ShellError(f"cannot read {file}: {error.strerror}") from None
     check_replaceable(to, force=True, restarts=False)  # Otherwise the advice below would be for a node at work.
-    document = backup_file.unpack(data, _password(password_file, new=False))
+    document = backup_file.unpack(data, read_password(password_file, new=False))
     made = _as_here(document, this, node or ())
     files = _files(document, made, Path(to).absolute())
     accepted = _accepted_certificates(str(document["cib"]))
@@ -178,7 +178,7 @@ def restore(
         shell.say(f"the same command follows on {' and '.join(others)}")
     shell.say(RUNS if running else "start it:  crm cluster start")
     if names := _on_volumes(document):
-        shell.warn(f"new machines have no volume for {names}. To make it and fill it:  crm help guide/backup")
+        shell.warn(f"new machines have no volume for {names}. To rebuild such a site:  crm help guide/backup")
 
 
 def _on_volumes(document: dict[str, Any]) -> str:
@@ -236,7 +236,7 @@ def _files(document: dict[str, Any], made: Config, place: Path) -> list[setup.Fi
     return files
 
 
-def _password(file: str, *, new: bool) -> str:
+def read_password(file: str, *, new: bool) -> str:
     """Return the password, from a file or from the terminal. Raise ShellError if there is neither."""
     if file:
         # A stored backup of 0.6.0 may have its password from a file in UTF-16 without a mark.

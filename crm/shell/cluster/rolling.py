@@ -37,11 +37,13 @@ from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.cluster.rolling_steps import Progress, Step, ordered, resumed, take
 from crm.shell.session import LiveSession, ShellError
 from crm.shell.shell import Shell, shell_of, wait_idle
+lazy from agents.backup.layout import Reason
 lazy from crm.admin.commands import risks
 lazy from crm.admin.commands.costs import Client, Stance, sentences
 lazy from crm.admin.commands.nodes import Fence, Leave, Standby
-lazy from crm.admin.verbs import attributes, nodes
+lazy from crm.admin.verbs import attributes, backups, nodes
 lazy from crm.admin.verbs.replicas import catching_up
+lazy from crm.admin.verbs.resources import state_of
 lazy from crm.config import Config
 lazy from crm.forecast.review.command import review
 lazy from crm.health.codes import Code
@@ -52,6 +54,7 @@ lazy from crm.shell import changes, named_risks
 lazy from crm.shell.cluster import all_nodes, daemons
 lazy from crm.shell.cluster.all_nodes import Host
 lazy from crm.shell.status import show
+lazy from crm.workflows.backup import saving
 lazy from messaging.errors import SetupError
 lazy from messaging.wire import keyring
 lazy from messaging.wire.keyring import Keyring
@@ -87,6 +90,7 @@ def update(
         typer.Option("--force", "-F", help="Discard a stopped update, and accept a node that cannot start a service."),
     ] = False,
     cancel: Annotated[bool, typer.Option("--cancel", help="Give up an update that has stopped.")] = False,
+    no_backup: Annotated[bool, typer.Option("--no-backup", help="Begin without a new backup of crm backup.")] = False,
 ) -> None:
     """Update one node after the other: move its services away, run a command or reboot, and wait until it is back.
 
@@ -126,6 +130,8 @@ def update(
         raise ShellError(
             "the update needs ssh to these nodes, without a password, or root and 0.7.0; no node was touched", texts
         )
+    if not (resume or no_backup):
+        _back_up(shell)
     worker = Worker(shell, here, hosts, timeout_s, reboots=progress.reboot, force=force)
     state = updates.Update(
         progress.nodes,
@@ -143,6 +149,19 @@ def update(
         finally:
             if stored.begun:
                 place.unlink(missing_ok=True)
+
+
+def _back_up(shell: Shell) -> None:
+    """Back up all that runs, if the cluster has a repository. Raise ShellError if that fails."""
+    state = state_of(shell.live)
+    if backups.find_settings(state.cib) is None:
+        return
+    entries = [each for each in backups.list_entries(state.cib) if backups.find_source(state, each)]
+    report = saving.save(shell.live, entries, Reason.UPDATE, shell.warn)
+    if report.failures:
+        advice = "To update without a backup, add --no-backup"
+        raise ShellError("the backup before the update has failed; no node was touched", (*report.failures, advice))
+    shell.say("\n".join(report.done))
 
 
 def _drive(shell: Shell, progress: Progress, worker: Worker, stored: rolling_state.Stored) -> None:

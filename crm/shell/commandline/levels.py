@@ -10,6 +10,7 @@ LEVELS: Final[dict[str, str]] = {
     "database": "crm.shell.commands.database",
     "data": "crm.shell.commands.data",
     "files": "crm.shell.commands.files",
+    "backup": "crm.shell.commands.backup",
     "fencing": "crm.shell.commands.fencing",
     "maintenance": "crm.shell.commands.maintenance",
     "alert": "crm.shell.commands.alert",

@@ -225,6 +225,33 @@ class Fencing(_WithSettings, frozen=True):
     timeout_s: int = 0
 
 
+class Backup(Order, frozen=True):
+    """`since`: a backup from this time on is enough. Only the set-up names a repository, with its credentials."""
+
+    service: str = ""
+    backup: str = ""
+    site: str = ""
+    reason: str = "person"
+    since: int = 0
+    to: str = ""
+    paths: Lines = ()
+    database: str = ""
+    repository: str = ""
+    region: str = ""
+    password: str = ""
+    access_key: str = ""
+    secret_key: str = ""
+
+    def to_member(self, node: str) -> Values:
+        for path in (each for each in self.paths if not each.startswith("/") or ".." in each.split("/")):
+            raise ApiError(errors.BAD_REQUEST, f"paths has {path!r}; expected an absolute path without ..")
+        return self.changed(reason=self.reason or "person").to_json()
+
+    @staticmethod
+    def job(sent: Values, member: Member) -> Values:
+        return {**sent, "run_dir": str(member.run_dir)}
+
+
 OF_PROGRAM: Final[dict[table.Program, type[Order]]] = {
     table.APPLICATION: Application,
     table.DISCOVERY: Discovery,
@@ -237,6 +264,7 @@ OF_PROGRAM: Final[dict[table.Program, type[Order]]] = {
     table.VOLUME: Volume,
     table.COMPOSE: Compose,
     table.FENCING: Fencing,
+    **dict.fromkeys((table.BACKUP, table.SAVING, table.PROVING, table.RESTORING), Backup),
 }
 """Clients order single steps of these programs. For the others, a method of the daemon leads the members."""
 

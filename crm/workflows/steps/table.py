@@ -57,6 +57,11 @@ FENCING: Final = Program("crm.workflows.fencing.machine", "fencing.step")
 DATABASE: Final = Program("agents.databases.setup", "database.step", arguments=("service",))
 ACCESS: Final = Program("agents.databases.setup.exposure", "access.step")
 FILES: Final = Program("agents.storage.mirror.files_step", "files.step")
+BACKUP, SAVING, PROVING, RESTORING = (
+    Program("crm.workflows.backup.steps", f"backup.{each}") for each in ("step", "saving", "proving", "restoring")
+)
+"""Each has its own queue, so that no backup or proof delays a restore."""
+WEEK_S: Final = 7 * DAY_S
 
 _FENCING_LOOKS: Final = tuple(Step(FENCING, name, LOOK_S) for name in ("look", "disk", "arbiter"))
 METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
@@ -143,6 +148,19 @@ METHODS: Final[Mapping[str, tuple[Step, ...]]] = {
         Step(DATABASE, "offer", HOUR_S, "prepared {service} on {node} as the first primary"),
         Step(DATABASE, "copy", DAY_S, "prepared {service} on {node} as a standby"),
         Step(DATABASE, "finish", HOUR_S, "ended the preparation of {service} on {node}"),
+    ),
+    "backup.inspect": tuple(Step(BACKUP, name, 300) for name in ("reach", "lacks", "list", "describe")),
+    "backup.prepare": (
+        Step(BACKUP, "create", 600, "created the repository {repository} from {node}"),
+        Step(BACKUP, "sweep", HOUR_S, "removed what interrupted backups have left on {node}"),
+        Step(BACKUP, "forget", WEEK_S, "checked the repository, and removed old backups, from {node}"),
+    ),
+    "backup.save": (Step(SAVING, "save", WEEK_S, "backed up {service} on {node}"),),
+    "backup.prove": (Step(PROVING, "prove", WEEK_S, "restored the backup of {service} for a test on {node}"),),
+    "backup.restore": (
+        Step(RESTORING, "fetch", WEEK_S, "fetched the backup {backup} of {service} to {node}"),
+        Step(RESTORING, "place", WEEK_S, "worked on the restore of {service} on {node}"),
+        Step(RESTORING, "copy", WEEK_S, "copied from the backup {backup} of {service} to {to} on {node}"),
     ),
     "files.list": (Step(FILES, "list", 10 * LOOK_S),),
     "files.discard": (Step(FILES, "discard", DAY_S, "discarded kept files of {resource} on {node}"),),

@@ -240,7 +240,8 @@ def test_a_lost_cluster_comes_back_from_its_backup(servers: dict[str, Server]) -
     """
     alpha, beta = servers["alpha"], servers["beta"]
     page = (ROOT / "docs/guide/backup.md").read_text(encoding="utf-8").partition("\n## Get back a file")[0]
-    backup, _, restore, _ = [
+    page = page.partition("\n## Only the configuration")[2]
+    backup, restore, _ = [
         line.strip().replace("crm ", "vigil ", 1) for line in re.findall(r"^    .+", page, re.MULTILINE)
     ]
     alpha.type(

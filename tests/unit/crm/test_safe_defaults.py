@@ -323,6 +323,7 @@ VERDICTS = {
     Code.STORE_IN_MIRROR: (Refuses("store-in-mirror", "protect --compose /srv/shop", with_store),),
     Code.WAL_UNARCHIVED: (Remains("wal-unarchived"),),
     Code.SLOTS_NOT_COPIED: (Remains("slots-not-copied"),),
+    **{each: (Remains(each),) for each in Code if each.startswith("backup-")},
     Code.DISK_FULL: (Remains("disk-full"),),
     Code.DATABASE_DISK: (Remains("database-disk"),),
 }

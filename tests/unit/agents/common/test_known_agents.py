@@ -22,6 +22,9 @@ WITH_CLAIMS = [row for row in known_agents.ROWS.values() if row.provider == "hea
 _ONLY_A_WORD = "the same word, as a label or as the name of something else"
 NAMES_AGENTS = {
     "cib/operations.py": _ONLY_A_WORD,
+    "cib/records/backups.py": "the agent that writes these records",
+    "config/releases.py": "the release that has brought an agent",
+    "workflows/backup/moving.py": "rewrites resources for another server",
     "cib/ownership.py": "VirtualDomain's own parameters autoset_utilization_*",
     "console/agent_choices.py": "the agents that the console offers first",
     "daemon/executor/containers.py": "repairs the stop of ocf:heartbeat:podman",
