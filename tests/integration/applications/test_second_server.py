@@ -130,7 +130,7 @@ def test_the_life_of_a_package_on_a_spare(with_a_package: Hosts) -> None:
     assert "spare" in hosts.sh("n2", f"cat {setting}")
     assert "+word=spare" in hosts.sh("n1", f"crm cluster diff {setting}", None)
     hosts.sh("n1", remedy)
-    hosts.sh("n2", f"grep third {setting} && grep -r word=spare /var/lib/vigil/replaced")
+    hosts.sh("n2", f"grep third {setting} && grep -r word=spare {hosts.lab.state_dir('n2')}/replaced")
     until(hosts, "n1", "! crm status | grep nodes-differ")
 
     # Newer data stay away from the older program, until the printed remedy has upgraded it.
@@ -138,19 +138,22 @@ def test_the_life_of_a_package_on_a_spare(with_a_package: Hosts) -> None:
     until(hosts, "n1", "crm status | grep -A3 versions-differ")
     until(hosts, "n1", "cibadmin -Q | grep older-program-")
     assert "was not tried" in hosts.sh("n1", "crm --force drill ticker 2>&1", None)
-    hosts.sh("n1", "crm --force node prepare n2 2>&1")
+    remedy = until(hosts, "n1", "crm status | grep -o 'that version:  crm .*'").partition("crm ")[2]
+    hosts.sh("n1", f"crm --force {remedy}")
+    assert "n2: unchanged" in hosts.sh("n1", "crm node prepare n2")
     until(hosts, "n1", "! cibadmin -Q | grep older-program- && ! crm status | grep versions-differ")
     hosts.sh("n2", has_never_run)
 
-    hosts.sh("n1", "crm --force cluster update --run 'touch /run/updated'")
-    hosts.everywhere("ls /run/updated")
+    hosts.sh("n1", "crm --force cluster update n2 --run 'systemctl restart vigild && nice > /run/updated'")
+    assert hosts.sh("n2", "cat /run/updated") == "0"
 
 
 @pytest.mark.needs("pg_createcluster")
 def test_a_wizard_installs_its_database() -> None:
-    packages = "postgresql-15 postgresql-common"
+    packages = "postgresql-15 postgresql-common pgbackrest"  # The purge takes the last one along.
     with bare.servers(packages.split()) as hosts:
         hosts.sh("n2", f"DEBIAN_FRONTEND=noninteractive apt-get purge -qq {packages} > /dev/null")
+        bare.install(hosts, packages)  # The host's version may have left the sources.
         hosts.sh("n1", "[ -d /etc/postgresql/15/main ] || pg_createcluster 15 main; systemctl start postgresql@15-main")
         hosts.sh("n1", "runuser -u postgres -- psql -c 'create table kept as select 42 as answer'")
 
