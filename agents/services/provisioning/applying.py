@@ -177,7 +177,7 @@ class Installation:
         with alone(self._home):
             gap, rules = self._look()
             _refuse(gap, other_versions=other_versions)
-            coming = {unit for each in gap.packages for unit in self._packages[each.name].units}
+            coming = self._units_of(gap.packages)
             if held := {*gap.units, *(each for each in coming if not _is_loaded(each))}:
                 durable.write_atomically(self._before, json.dumps(sorted(rules.before)).encode())
                 holding.hold(held)
@@ -201,19 +201,18 @@ class Installation:
         rules = Rules(self._memory, self._gone, lacks_all, before, _recognising(catalog))
         settings, code = choosing.choose_settings(manifest, rules), choosing.choose_programs(manifest, rules)
         packages, sources, problems = self._find_packages(catalog, is_bare=lacks_all)
-        missing = accounts.lacking(manifest.accounts, manifest.groups)
-        members = [each.name for each in manifest.accounts if accounts.lacks_groups(each)]
+        named, renumbered = self._find_accounts()
         changed = (*(each for each in settings.changes if each.path in before or not lacks_all), *code.changes)
-        roots = [top for top in manifest.programs if any(is_within(each.path, top) for each in code.changes)]
+        roots = _touched(manifest.programs, code)
         if roots and manifest.processor != os.uname().machine:
             problems.append(f"its processor is {os.uname().machine}, and {roots[0]} is for {manifest.processor}")
-        comes = {*holding.held(), *(unit for each in packages for unit in self._packages[each.name].units)}
+        comes = {*holding.held(), *self._units_of(packages)}
         gap = Gap(
             tuple(units),
             packages,
             sources,
-            tuple(dict.fromkeys((*(each.name for each in missing), *members))),
-            tuple(dict.fromkeys(each.name for each in missing if accounts.is_taken(each))),
+            named,
+            renumbered,
             tuple(roots),
             tuple(each.path for each in settings.changes),
             tuple(each.path for each in changed if each.old and each.old.kind is not Kind.FOLDER),
@@ -225,6 +224,16 @@ class Installation:
             manager=DPKG if catalog.manager == DPKG else "zypper" if shutil.which("zypper") else "dnf",
         )
         return gap, rules
+
+    def _units_of(self, packages: Iterable[Wanted]) -> set[str]:
+        return {unit for each in packages for unit in self._packages[each.name].units}
+
+    def _find_accounts(self) -> tuple[tuple[str, ...], tuple[str, ...]]:
+        """Return the users and groups that are missing or lack a group, and those whose number is taken."""
+        missing = accounts.lacking(self._manifest.accounts, self._manifest.groups)
+        named = (each.name for each in (*missing, *filter(accounts.lacks_groups, self._manifest.accounts)))
+        taken = (each.name for each in filter(accounts.is_taken, missing))
+        return tuple(dict.fromkeys(named)), tuple(dict.fromkeys(taken))
 
     def _listed_before(self) -> set[str]:
         if not set(holding.held()).isdisjoint(self._manifest.units):
@@ -241,10 +250,7 @@ class Installation:
         installer = installers.find(catalog.manager) if catalog.manager == self._manifest.manager else None
         if installer is None:
             return (), (), [f"it cannot install packages of {self._manifest.manager}, such as {lacking[0].name}"]
-        wanted, trouble = _offered(installer, lacking, has_source=False), ""
-        if any(each.offered != each.version for each in wanted if each.role is not Role.LIKELY):
-            trouble = installer.refresh()
-            wanted = _offered(installer, lacking, has_source=False)
+        wanted, trouble = _offered_now(installer, lacking)
         sources = [each.path for each in self._manifest.used_as(Use.SOURCE) if not os.path.lexists(each.path)]
         if sources and any(each.offered != each.version for each in wanted if each.role in (Role.OWN, Role.USED)):
             wanted = _offered(installer, lacking, has_source=True)
@@ -252,8 +258,7 @@ class Installation:
             sources = []
         # A node that has the application in an older version keeps that, unless it can get the very same one.
         wanted = [each for each in wanted if each.offered == each.version or each.name not in catalog.packages]
-        needed = (each for each in wanted if not each.offered and each.role in (Role.OWN, Role.USED))
-        problems = [f"no source of its packages has {each.name}" for each in needed]
+        problems = _absent(wanted, (Role.OWN, Role.USED))
         problems += [trouble] if problems and trouble else []
         return tuple(each for each in wanted if each.offered), tuple(sources), problems
 
@@ -270,7 +275,7 @@ class Installation:
         packages = [self._packages[each.name] for each in lacking]
         offers = installer.offers([each.name for each in packages])
         wanted = _offered(installer, packages, has_source=False)
-        absent = [f"no source has {each.name}" for each in wanted if not each.offered and each.role is Role.OWN]
+        absent = _absent(wanted, (Role.OWN,))
         _refuse(Gap(packages=tuple(wanted), problems=tuple(absent)), other_versions=other_versions)
         archives = {
             each.name: each.archive for each in packages if each.archive and each.version not in offers[each.name]
@@ -282,12 +287,7 @@ class Installation:
             attempts = list(_attempts([each for each in wanted if each.offered], archives))
             choice = next((each for each in attempts if not installer.obstacle(each)), attempts[-1])
             installer.install(choice, [line for each in packages for line in each.answers])
-        after = Catalog.read().packages
-        new = [each for name, each in after.items() if name not in before.packages]
-        needed = {each.name for each in packages if each.role is Role.NEEDED}
-        installer.mark_as_dependencies([each.name for each in new if each.name in needed])
-        known = {unit for each in before.packages.values() for unit in each.units}
-        return {unit for each in new for unit in each.units} - known
+        return _note_new(installer, before, packages)
 
     def _write(self, rules: Rules, writer: Writer, contents: Contents) -> None:
         """Look at the files again, because the packages have brought some."""
@@ -297,7 +297,7 @@ class Installation:
         added = sorted((each for each in (*code.changes, *settings.changes) if each.new), key=_by_path)
         writer.write([*added, *(each for each in settings.changes if not each.new)], contents)
         writer.make_places()
-        copied = (top for top in manifest.programs if any(is_within(each.path, top) for each in code.changes))
+        copied = _touched(manifest.programs, code)
         self.marks = settings.marks | writer.marks | {top: choosing.describe_program(top, manifest) for top in copied}
 
     def _finish(self, new: Sequence[str], gap: Gap, writer: Writer) -> None:
@@ -370,6 +370,32 @@ def _offered(installer: installers.Installer, packages: Sequence[Package], *, ha
         return package_versions.newest(offers[package.name])
 
     return [Wanted(each.name, each.version, choose(each), each.role) for each in packages]
+
+
+def _offered_now(installer: installers.Installer, packages: Sequence[Package]) -> tuple[list[Wanted], str]:
+    """Fetch the lists of the sources only if a version is missing. Also return why that has failed, or ""."""
+    wanted = _offered(installer, packages, has_source=False)
+    if all(each.offered == each.version for each in wanted if each.role is not Role.LIKELY):
+        return wanted, ""
+    trouble = installer.refresh()
+    return _offered(installer, packages, has_source=False), trouble
+
+
+def _absent(wanted: Iterable[Wanted], roles: Sequence[Role]) -> list[str]:
+    return [f"no source of its packages has {each.name}" for each in wanted if not each.offered and each.role in roles]
+
+
+def _touched(roots: Iterable[str], choice: Choice) -> list[str]:
+    return [top for top in roots if any(is_within(each.path, top) for each in choice.changes)]
+
+
+def _note_new(installer: installers.Installer, before: Catalog, packages: Sequence[Package]) -> set[str]:
+    """Mark the new dependencies as such. Return the units of all new packages."""
+    new = [each for name, each in Catalog.read().packages.items() if name not in before.packages]
+    needed = {each.name for each in packages if each.role is Role.NEEDED}
+    installer.mark_as_dependencies([each.name for each in new if each.name in needed])
+    known = {unit for each in before.packages.values() for unit in each.units}
+    return {unit for each in new for unit in each.units} - known
 
 
 def _attempts(wanted: Sequence[Wanted], archives: Mapping[str, str]) -> Iterator[installers.Choice]:

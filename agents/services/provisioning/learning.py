@@ -139,6 +139,10 @@ class _Application:
                     is_env = first[1].endswith(b"/env") and first[2]
                     yield os.fsdecode(b"/usr/bin/" + first[2] if is_env else first[1])
 
+    def served(self) -> list[str]:
+        """Return the code in /usr that root has named in its settings, as for a web server."""
+        return [path for path in self.settings.named if path in self.trusted and path.startswith("/usr/")]
+
     def loaded(self) -> set[str]:
         """Return the programs and libraries of its processes. Those of a container are not the node's."""
         found = set[str]()
@@ -273,8 +277,7 @@ class _Search:
         roots = set[str]()
         for each in self._all:
             folder = each.known.folder
-            served = (path for path in each.settings.named if path in each.trusted and path.startswith("/usr/"))
-            paths = dict.fromkeys(each.loaded(), False) | dict.fromkeys((*each.named_programs(), *served), True)
+            paths = dict.fromkeys(each.loaded(), False) | dict.fromkeys((*each.named_programs(), *each.served()), True)
             for path, is_named in paths.items():
                 links, real = trust.follow(path)
                 is_trusted = is_named and all(map(trust.is_roots, links))
@@ -388,14 +391,16 @@ class _Search:
         for each in self._own:  # A wrapper can have another package than its server.
             servers = having(path for pattern in each.known.row.programs.split() for path in glob.glob(pattern))
             sources |= {one.source for one in servers if one.source.startswith(each.known.stem)}
-        patterns = [pattern for name, pattern in _MODULES.items() if self._runs_scripts(name)]
-        by_hand = catalog.chosen_by_hand() if patterns else set()
-        modules = [each for each in by_hand if each in catalog.packages and re.fullmatch("|".join(patterns), each)]
         return (
-            dict.fromkeys((*sorted(modules), *(each.name for each in having(_TOOLS))), Role.LIKELY)
+            dict.fromkeys((*self._modules(catalog), *(each.name for each in having(_TOOLS))), Role.LIKELY)
             | dict.fromkeys((each.name for each in used), Role.USED)
             | {each.name: Role.OWN for each in catalog.packages.values() if each.source in sources}
         )
+
+    def _modules(self, catalog: Catalog) -> list[str]:
+        patterns = [pattern for name, pattern in _MODULES.items() if self._runs_scripts(name)]
+        by_hand = catalog.chosen_by_hand() if patterns else set()
+        return sorted(each for each in by_hand if each in catalog.packages and re.fullmatch("|".join(patterns), each))
 
     def _runs_scripts(self, interpreter: str) -> bool:
         """Return whether an interpreter runs code whose dependencies no package states."""

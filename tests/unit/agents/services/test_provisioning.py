@@ -106,7 +106,7 @@ def test_no_link_is_followed(pair: Pair, tmp_path: Path) -> None:
     (pair.here / "folder").symlink_to(elsewhere)
     main = files.describe(f"{pair.here}/main")
     assert main and files.describe(f"{pair.here}/folder/secret") is None
-    with pytest.raises(OSError):  # noqa: PT011
+    with pytest.raises(OSError):
         files.write(replace(main, path=f"{pair.here}/folder/secret"), [b"new"])
 
     (pair.here / "main").unlink()
