@@ -246,10 +246,12 @@ def _start(
     if catching_up.wait(lambda: " ".join(_list_starting(shell, entries)), START_S, shell.warn) == "":
         lifecycle.idle_by(target, time.monotonic() + START_S)
     state = state_of(target)
+    # A clone has more instances than one node can run.
+    active = {one.config_id for each in state.resources for one in each.leaves() if one.active_nodes}
     down = [
         each
         for each in state.resources
-        if not all(one.active_nodes for one in each.leaves()) and each.id not in _stopped(cib)
+        if any(one.config_id not in active for one in each.leaves()) and each.id not in _stopped(cib)
     ]
     return [f"{each.id} does not run. To see why:  crm why {each.id}" for each in down]
 
