@@ -2,6 +2,7 @@
 
 import json
 import os
+import sys
 import time
 from collections.abc import Callable, Mapping
 from contextlib import suppress
@@ -97,7 +98,8 @@ def _add(site: Site, entry: Entry, top: Path) -> None:
         return
     config = json.loads((site.run_dir / "resolved.json").read_bytes())["source"]
     words = "cluster", "backup", top / layout.CONFIGURATION, "--config", config, "--password-file", "-"
-    ended = programs.run(("crm", *words), text=f"{site.restic.repository.password}\n")
+    crm = sys.executable, "-P", "-m", "crm.shell.main"  # The PATH may have crmsh's.
+    ended = programs.run((*crm, *words), text=f"{site.restic.repository.password}\n")
     if ended.returncode:
         raise StepError(" ".join(ended.stderr.split()).removeprefix("crm: "))
 
