@@ -34,7 +34,7 @@ OWN_QUOTES = (
     # Vigil reads these lines back with shlex, which lacks the shell's $'...'.
     *("crm/admin/commands/forms.py", "crm/admin/editing/same_commands.py", "crm/console/", "crm/workflows/wizards/"),
     *("crm/workflows/protect/guests/request.py", "crm/workflows/protect/leaving.py", "crm/cib/records/local_data.py"),
-    "crm/cib/records/backups.py",
+    *("crm/cib/records/backups.py", "crm/cib/records/older_programs.py"),
 )
 
 

@@ -4,8 +4,10 @@ from collections.abc import Collection, Iterable, Iterator
 from typing import Final
 
 from agents.checks.problem import Unmet
+from agents.common.foreign_text import command_line
 from crm.admin.commands.findings import Accept
 from crm.api.status_answer import StatusAnswer
+from crm.cib.records.older_programs import OLDER
 from crm.config.releases import is_older
 from crm.health.codes import Code
 from crm.health.finding import Finding
@@ -40,6 +42,26 @@ def read(state: ClusterState) -> Iterator[Finding]:
             node=holds[0].node,
             condition=held_back.WAITS,
             reason=reason,
+        )
+
+
+def of_older_programs(state: ClusterState) -> Iterator[Finding]:
+    """Tell of the nodes that may not run a service, because its data have met a newer program than theirs."""
+    for unit, record in held_back.older_nodes(state):
+        name, reason = unit.outermost.id, held_back.tell_older(record)
+        if unit.active_nodes:
+            upgrade = Step(f"To give {record.node} that version", command_line(("crm", "protect", name)))
+        else:
+            upgrade = Step(f"Upgrade {record.package} on {record.node}. It then takes over by itself.")
+        yield Finding(
+            Code.VERSIONS_DIFFER,
+            Level.WARNING,
+            name,
+            f"{record.node} does not take {name} over, because {reason}.",
+            Remedy(upgrade, Step("If the older version can read these data", Accept(record.finding(name)))),
+            node=record.node,
+            condition=OLDER,
+            item=record.item,
         )
 
 

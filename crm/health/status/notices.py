@@ -32,7 +32,6 @@ from crm.health.status import (
     maintenance_pages,
     members,
     names,
-    older_programs,
     promotion,
     routes,
     spare,
@@ -106,7 +105,7 @@ def read(state: ClusterState, about: StatusAnswer, *, quorate: bool, live: bool)
     found.extend(_slow_stops(state))
     found.extend(blocked_shutdown.read(state, about, [each for each in found if each.code is Code.FENCING_WAITS]))
     found.extend(held_back.read(state))
-    found.extend(older_programs.read(state))
+    found.extend(held_back.of_older_programs(state))
     found.extend(spare.read(state))
     found.extend(spare_checks.read(state))
     found.extend(_switched_off(state))

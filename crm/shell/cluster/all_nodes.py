@@ -117,7 +117,7 @@ def to_the_end(host: Host, command: str, limit_s: float) -> subprocess.Completed
     for left_s in () if ended.returncode else poll(limit_s, RETRY_S):
         if not (ended := _run((*host.tunnel, host.node, _AWAIT.format(folder)), None, max(left_s, RETRY_S))).returncode:
             code, _, said = ended.stdout.partition(b"\n")
-            _run((*host.tunnel, host.node, f"rm -r {folder}"), None, LIMIT_S)
+            _run((*host.tunnel, host.node, shlex.join(("rm", "-r", folder))), None, LIMIT_S)
             return subprocess.CompletedProcess(command, int(code), said, b"")
     return ended
 

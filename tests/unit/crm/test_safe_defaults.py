@@ -22,6 +22,7 @@ from test_protect_data import _without_machines, crm  # noqa: F401 - a fixture
 
 from agents.services.guests import definition
 from agents.services.guests.facts import LOCAL, Copy, Fitness
+from agents.services.provisioning.manifest import Gap, Role, Wanted
 from agents.storage.mirror.inventory import Content, Stock
 from crm.admin.commands.costs import NAMED, Kind
 from crm.admin.commands.risks import RiskCode
@@ -190,6 +191,18 @@ def with_layer_of_a_project(monkeypatch: pytest.MonkeyPatch) -> model.Cluster:
     return cluster
 
 
+class WithoutDocker(compose.Cluster):
+    """n1 lacks Docker, and its sources have another version than n2."""
+
+    def call(self, method, /, **params):
+        if method == "provisioning.compare":
+            return asdict(Gap(packages=(Wanted("docker.io", "20", "26", Role.OWN),), manager="dpkg"))
+        answer = super().call(method, **params)
+        if (method, params.get("node"), params.get("units")) == ("application.inspect", "n1", "docker.service"):
+            answer["units"]["docker.service"]["definition"] = ""
+        return answer
+
+
 class Podman(model.Cluster):
     """Each node has its own /srv/wiki. `copy` is the container on n2."""
 
@@ -278,7 +291,7 @@ LEFT_BEHIND = (
 )
 VERDICTS = {
     Kind.TWO_WRITERS: TWICE,
-    Kind.DATA: (RefusesToMove(Kind.DATA),),
+    Kind.DATA: (RefusesToMove(Kind.DATA), Refuses("versions-differ", "protect --compose /srv/shop", WithoutDocker)),
     Kind.DATA_BY_CLEANUP: (RefusesToMove(Kind.DATA_BY_CLEANUP),),
     Kind.UNLOGGED: (RefusesToMove(Kind.UNLOGGED),),
     Kind.LEFT_BEHIND: LEFT_BEHIND,

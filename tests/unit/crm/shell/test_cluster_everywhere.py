@@ -25,7 +25,7 @@ def test_the_vigil_toml_of_one_node_is_not_copied_to_others(
         return subprocess.CompletedProcess(command, 0, b"", b"")
 
     monkeypatch.setattr(all_nodes, "on_host", on_host)
-    monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
+    monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b", name_store=str)])
     file = tmp_path / "vigil.toml"
     file.write_text(
         vigil_toml.render(vigil_toml.example("c", [("a", ["10.0.0.1"]), ("b", ["10.0.0.2"])], this_node="a"))
@@ -47,7 +47,7 @@ def test_a_copy_has_the_rights_of_the_file_and_of_its_folder(
         return subprocess.run(["sh", "-c", command.replace("/on a", "/on b")], input=data, capture_output=True)
 
     monkeypatch.setattr(all_nodes, "on_host", on_host)
-    monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b")])
+    monkeypatch.setattr(all_nodes, "hosts", lambda *_, **__: [SimpleNamespace(node="b", name_store=str)])
     here.parent.mkdir(0o750)
     here.write_text("port=1")
     if os.geteuid() == 0:
