@@ -81,7 +81,13 @@ class Restic:
 
     def identify(self) -> str:
         """Return the id of the repository."""
-        return str(json.loads(self._run("cat", "config", "--no-lock", "--no-cache", limit_s=ANSWER_S).stdout)["id"])
+        words = "cat", "config", "--no-lock", "--no-cache"
+        if self.repository.place.startswith("s3:"):
+            # restic 0.18 asks again and again for a bucket that `init` would make.
+            first = self._run(*words, before=("timeout", "8"), good=range(256), limit_s=ANSWER_S)
+            if "bucket does not exist" in first.stderr:
+                raise Absent(f"no repository can be opened ({self.repository.place}: the bucket does not exist)")
+        return str(json.loads(self._run(*words, limit_s=ANSWER_S).stdout)["id"])
 
     def create(self) -> None:
         self._run("init", "--no-cache", limit_s=ANSWER_S)
@@ -132,7 +138,7 @@ class Restic:
         raise Locked(f"another restic has locked {self.repository.place}. A lock ends 30 minutes after its program")
 
     def _run(
-        self, *words: str, node: str = "", good: Sequence[int] = (0,), **options: Any
+        self, *words: str, node: str = "", good: Sequence[int] = (0,), before: Sequence[str] = (), **options: Any
     ) -> subprocess.CompletedProcess[str]:
         need({"restic": "restic"})
         # A variable of the caller could name another password, or another repository.
@@ -140,7 +146,7 @@ class Restic:
         cache = {} if "--no-cache" in words else {"RESTIC_CACHE_DIR": str(self.cache)}
         try:
             ended = scratch.run(
-                ("restic", *self.repository.options, *words),
+                (*before, "restic", *self.repository.options, *words),
                 env=inherited | cache | self.repository.variables,
                 preexec_fn=partial(_prepare_child, f"{self.site}.{node or self.node}", NICENESS * self.is_patient),
                 **options,
