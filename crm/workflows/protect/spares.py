@@ -200,8 +200,8 @@ class Foreseen:
         bare = [node for node in answers if node in self._gaps and self._gaps[node].installs]
         if method == "database.room":
             return {node: each for node, each in answers.items() if node not in bare}
-        empty = answers[self._home] | {"problems": [], "has_data": False, "running": False}
-        return {node: empty if node in bare and each["problems"] else each for node, each in answers.items()}
+        empty = {"problems": [], "has_data": False, "running": False}
+        return {**answers, **{node: answers[self._home] | empty for node in bare if answers[node]["problems"]}}
 
 
 def _without_tools(method: str, problems: Sequence[str], gap: Gap) -> Sequence[str]:
