@@ -30,7 +30,16 @@ from crm.admin.verbs.target import Target, read
 from crm.api.status_answer import StatusAnswer
 from crm.cib import xml
 from crm.cib.replication.own_requests import PROVISIONAL
-from crm.forecast.review import departure, left_behind, moves_back, node_removal, problems, stays, unlogged_tables
+from crm.forecast.review import (
+    departure,
+    left_behind,
+    moves_back,
+    node_removal,
+    problems,
+    restores,
+    stays,
+    unlogged_tables,
+)
 from crm.forecast.review import plan as planning
 from crm.forecast.review.plan import Plan, Step
 from crm.forecast.review.unmonitored import MAX_NAMED
@@ -125,7 +134,7 @@ class Review:
             *self.own_costs,
             *(self._of_settings if kinds & _OF_SETTINGS else ()),
             *(self._of_collisions if kinds & {Kind.TWO_WRITERS, Kind.DATA} else ()),
-            *(self._of_volumes if Kind.LEFT_BEHIND in kinds else ()),
+            *(self._of_separations if Kind.LEFT_BEHIND in kinds else ()),
             *(self._of_departure if kinds & _OF_DEPARTURE else ()),
             *(self._of_new_primary if Kind.STRANDED in kinds else ()),
             *(self._of_plan() if kinds & _OF_PLAN else ()),
@@ -218,8 +227,9 @@ class Review:
         )
 
     @cached_property
-    def _of_volumes(self) -> tuple[Cost, ...]:
-        return tuple(Cost.named(Kind.LEFT_BEHIND, each) for each in volumes.left_behind(self.before, self.after))
+    def _of_separations(self) -> tuple[Cost, ...]:
+        found = (*volumes.left_behind(self.before, self.after), *restores.interrupted(self.before, self.after))
+        return tuple(Cost.named(Kind.LEFT_BEHIND, each) for each in found)
 
     @cached_property
     def _of_departure(self) -> tuple[Cost, ...]:

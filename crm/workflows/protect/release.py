@@ -23,6 +23,8 @@ from crm.admin.editing.configuration import Configuration
 from crm.admin.verbs.lifecycle import forget, resource_in, settle
 from crm.admin.verbs.resources import find, places, state_in, state_of
 from crm.admin.verbs.target import Target, edit
+from crm.cib.records import backups
+from crm.forecast.review import restores
 from crm.forecast.review.dependencies import GROUP, Dependencies
 from crm.policy import needs
 from crm.workflows.driver.plan import Action, Report, Run, Work
@@ -167,6 +169,8 @@ def plan(target: Target, configuration: Configuration, name: str) -> Work:
     ended = [(each.service, each.needed) for each in needs.of(cib) if ending & {each.service, each.needed}]
     problems = [*obstacles.unsettled(state), *_ties(cib, service, ending, ended)]
     problems += [f"{unit} runs on {' and '.join(on)}; stop one" for unit in units if len(on := found.running(unit)) > 1]
+    if service.name in backups.read_holds(cib):
+        problems.append(f"{service.name} is being restored; {restores.format_remedy(service.name)}")
     if problems:
         raise WizardError(f"{name} cannot go back to systemd yet; nothing was changed", problems)
 

@@ -15,6 +15,7 @@ from crm.cib import ownership, xml
 from crm.cib.records import backups as records
 from crm.cib.records.backups import Note, Phase, Restore, Topic
 from crm.cib.settings import Reader
+from crm.forecast.review import restores
 from crm.health import backups as health
 from crm.health.metrics.backups import of_backups
 from crm.policy.constraints.backup_holds import with_backup_holds
@@ -143,6 +144,18 @@ def test_a_restore_holds_its_service_until_its_end_and_has_one_driver(cib):
     assert constraints() == {"wiki": {"n1", "n2"}, "wiki-folders": {"n1", "n2"}}
     holds.change(target, wiki, last, None)
     assert not constraints() and records.read(read(target), Topic.RESTORED)["wiki"].text == "aaaa cccc"
+
+
+@pytest.mark.parametrize(
+    ("restored", "renamed", "count"),
+    [("wiki", "wiki", 1), ("db", "db", 1), ("db", "db-copies", 1), ("wiki", "shop", 0)],
+)
+def test_an_edit_that_would_end_the_hold_of_a_restore_is_a_risk(cib, restored, renamed, count):
+    target = DocumentTarget(cib, check=False)
+    holds.change(target, entry(cib, restored), None, Restore("aaaa", Phase.PLACING, "n1"))
+    edited = Configuration(read(target))
+    edited.rename(renamed, "other")
+    assert [each.subject for each in restores.interrupted(edited.base, edited.root)] == [restored] * count
 
 
 def test_a_time_chooses_no_later_backup_and_the_default_is_not_what_a_restore_has_replaced():
