@@ -141,7 +141,8 @@ class Link:
                 output: select.POLLIN * (sending and not outgoing),
                 intake.fileno(): select.POLLOUT * bool(incoming),
             }
-            if output in self._wait(wanted):
+            # A Unix socket hangs up as soon as its other end has closed, while the last frames are still unread.
+            if output in self._wait(wanted, watches=not (receiving and self._tls.family == socket.AF_UNIX)):
                 with suppress(BlockingIOError):
                     block = b""
                     with suppress(ConnectionError):
@@ -157,15 +158,16 @@ class Link:
                 incoming = b""
         self._tls.settimeout(SILENT_S)
 
-    def _wait(self, wanted: dict[int, int]) -> dict[int, int]:
+    def _wait(self, wanted: dict[int, int], *, watches: bool) -> dict[int, int]:
+        """`watches`: raise OSError as soon as the connection hangs up."""
         if not any(wanted.values()):
             return {}
         poll = select.poll()
         for descriptor, events in wanted.items():
-            if events or descriptor == self._tls.fileno():
+            if events or (watches and descriptor == self._tls.fileno()):
                 poll.register(descriptor, events)
         ready = dict(poll.poll(SILENT_S * 1000))
-        if not ready or ready.get(self._tls.fileno(), 0) & (select.POLLHUP | select.POLLERR):
+        if not ready or (watches and ready.get(self._tls.fileno(), 0) & (select.POLLHUP | select.POLLERR)):
             raise ConnectionResetError("the connection has ended")
         return ready
 
