@@ -43,7 +43,7 @@ def _is_equal(original: str, restored: str, name: str, scope: Scope) -> bool:
         filecmp.clear_cache()
         return filecmp.cmp(original, restored, shallow=False)
     with os.scandir(original) as listing:
-        plain = (each for each in listing if each.is_symlink() or each.is_file() or each.is_dir())
+        plain = (each for each in listing if each.is_symlink() or each.is_file(follow_symlinks=False) or each.is_dir())
         wanted = {each.name for each in plain if not scope.skips(f"{name}/{each.name}")}
     # SQLite makes its file -shm anew.
     return all(each.endswith("-shm") for each in wanted.difference(os.listdir(restored)))

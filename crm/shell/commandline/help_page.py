@@ -76,6 +76,7 @@ SUMMARIES: Final = {
     "maintenance": "Stop managing the cluster, a resource or a node for a time.",
     "database": "Look after the copies of a PostgreSQL or MariaDB database.",
     "data": "Grow, compare and repair the volumes of crm protect --data.",
+    "backup": "Back up the whole site, and restore a service or all of it.",
     "files": "List, restore and discard the files that mirrored folders keep.",
     "configure": "Show and change the configuration.",
     "rehearse": "Show what each single fault would do to the services.",

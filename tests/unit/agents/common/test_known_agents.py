@@ -24,6 +24,7 @@ NAMES_AGENTS = {
     "cib/operations.py": _ONLY_A_WORD,
     "cib/records/backups.py": "the agent that writes these records",
     "config/releases.py": "the release that has brought an agent",
+    "workflows/protect/spares.py": _ONLY_A_WORD,
     "workflows/backup/moving.py": "rewrites resources for another server",
     "cib/ownership.py": "VirtualDomain's own parameters autoset_utilization_*",
     "console/agent_choices.py": "the agents that the console offers first",

@@ -28,6 +28,8 @@ PARAMETERS = {
     "volume.prepare": {"node": "n1", "order": '{"name": "shop"}'},
     "fencing.prepare": {"node": "n1", "disk": "/dev/{x}"},
     "database.prepare": {"service": "redis", "servers": "n1 n2", "ip": "192.0.2.9"},
+    "provisioning.apply": {"node": "n1", "to": "n2", "units": "a.service"},
+    **{f"backup.{each}": {"node": "n1", "service": "shop"} for each in ("prepare", "save", "prove", "restore")},
     "files.discard": {"node": "n1", "resource": "files"},
     "files.restore": {"node": "n1", "resource": "files", "holders": "n2"},
 }

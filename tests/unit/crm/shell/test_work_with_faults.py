@@ -101,6 +101,7 @@ class Cluster:
             "membership": {"node": "n1", "members": []},
             "status": {"nodes": []},
             "database.room": {},
+            "provisioning.compare": {},
             "wait": {},
         }
         return answers[method] if method in answers else DocumentTarget(self.cib).call(method, **params)

@@ -113,7 +113,7 @@ class Cluster:
             reached = {"reached": order.addresses if self.port_open else [], "passes": self.tunnel_open}
             return asdict(self.host(params["node"], order)) if params["step"] == "inspect" else reached
         answers = {"membership": {"node": "n1", "members": []}, "status": {"nodes": []}, "wait": {}}
-        answers["events.request"] = {}
+        answers["events.request"] = answers["provisioning.compare"] = {}
         return answers[method] if method in answers else DocumentTarget(self.cib).call(method, **params)
 
     def host(self, name, order):
