@@ -36,7 +36,7 @@ EXAMPLES: Final[dict[str, dict[str, dict[str, str]]]] = {
 }
 GROUPS: Final[dict[str, dict[str, str]]] = {
     "": {
-        "Set up": "cluster fencing protect drill unprotect alert script lab",
+        "Set up": "cluster fencing protect drill unprotect backup alert script lab",
         "Every day": "status why events resource node maintenance database data files configure rehearse console help",
     },
     "cluster": {

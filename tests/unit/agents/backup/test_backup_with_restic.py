@@ -19,7 +19,7 @@ from agents.backup.restic import Absent, Restic
 from agents.common.process.waiting import wait_until
 from agents.runner.host import StepError
 
-pytestmark = [pytest.mark.extended, pytest.mark.needs("root", "restic", "rsync")]
+pytestmark = pytest.mark.needs("root", "restic", "rsync")
 
 PASSWORD = "MarkerOfThePassword"
 WRITER = """
@@ -91,6 +91,7 @@ def describe(top):
 
 
 @pytest.mark.parametrize("journal", ["wal", "delete"])
+@pytest.mark.extended
 def test_a_backup_beside_a_busy_application_shows_one_moment(site, journal):
     with subprocess.Popen([sys.executable, "-c", WRITER, site.shop, journal], stdout=subprocess.PIPE) as writer:
         try:
@@ -148,6 +149,7 @@ def test_a_restore_makes_the_folder_equal_and_leaves_what_is_excluded(site):
     assert describe(site.shop) == before
 
 
+@pytest.mark.extended
 def test_the_proof_finds_a_file_that_differs_from_its_unchanged_original(site):
     fetched = site.fetch(site.save())
     manifest, page = replace(fetched.manifest, began_ns=2**62), Path(f"{fetched.tree}{site.shop}/old/page")
@@ -168,6 +170,7 @@ def test_a_copy_that_has_stopped_being_current_leaves_no_backup(site):
     assert site.list_backups() == []
 
 
+@pytest.mark.extended
 def test_a_wrong_password_is_named(site):
     wrong = replace(site.restic, repository=replace(site.restic.repository, password="AnotherMarker"))
     with pytest.raises(StepError, match="the password does not open the repository") as raised:
@@ -186,6 +189,7 @@ def test_a_damaged_repository_is_named_before_any_file_of_the_service_changes(si
 
 
 @pytest.mark.needs("namespaces")
+@pytest.mark.extended
 def test_a_full_repository_is_named_and_keeps_its_backups(tmp_path):
     (disk := tmp_path / "disk").mkdir()
     subprocess.run(["mount", "-t", "tmpfs", "-o", "size=2M", "small", disk], check=True)
@@ -201,12 +205,14 @@ def test_a_full_repository_is_named_and_keeps_its_backups(tmp_path):
         subprocess.run(["umount", disk], check=True)
 
 
+@pytest.mark.extended
 def test_a_backup_that_does_not_fit_is_not_fetched(site):
     with pytest.raises(StepError, match="--scratch FOLDER"):
         site.fetch(replace(site.save(), room=1 << 60))
 
 
 @pytest.mark.needs("namespaces")
+@pytest.mark.extended
 def test_the_lock_of_a_dead_node_is_removed_and_that_of_another_site_is_not(site):
     def leave_lock(host):
         locks, command = site.folder / "repository/locks", f"hostname {host}; exec restic --no-cache backup --stdin"
@@ -225,6 +231,7 @@ def test_the_lock_of_a_dead_node_is_removed_and_that_of_another_site_is_not(site
         restic.forget([])
 
 
+@pytest.mark.extended
 def test_a_stop_kills_the_readers_of_its_resource_only(tmp_path):
     program = "import sys, pathlib; from agents.backup.readers import reading\nwith reading(pathlib.Path(sys.argv[1]), ['db']): input('\\n')"
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
@@ -253,6 +260,7 @@ def serving(command):
             server.kill()
 
 
+@pytest.mark.extended
 def test_s3_holds_a_backup(tmp_path):
     with serving([sys.executable, "-m", "moto.server", "-H", "127.0.0.1"]) as port:
         site = make_site(tmp_path, Repository(f"s3:http://127.0.0.1:{port}/site", PASSWORD, "id", "secret"))
@@ -260,6 +268,7 @@ def test_s3_holds_a_backup(tmp_path):
 
 
 @pytest.mark.needs("ssh", "/usr/sbin/sshd")
+@pytest.mark.extended
 def test_sftp_holds_a_backup_and_a_dead_server_is_named(tmp_path, monkeypatch):
     key, known, ssh = tmp_path / "key", tmp_path / "known", tmp_path / "bin/ssh"
     subprocess.run(["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", key], check=True)
