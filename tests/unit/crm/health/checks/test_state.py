@@ -150,7 +150,7 @@ def test_rpm_knows_the_packages_of_one_source(tmp_path, monkeypatch):
 %install\nmkdir -p %buildroot/etc/shop %buildroot/var/lib/shop %buildroot{tmp_path}\ntouch %buildroot{unit}
 %files\n{unit}\n/var/lib/shop\n%files common\n/etc/shop\n"""
     monkeypatch.setenv("HOME", str(tmp_path))
-    monkeypatch.setattr(packages, "_DATABASES", ("/none", f"{tmp_path}/db"))
+    monkeypatch.setattr(packages, "DATABASES", ("/none", f"{tmp_path}/db"))
     subprocess.run(["rpmbuild", "--quiet", "-bb", made(tmp_path / "shop.spec", spec)], check=True)
     subprocess.run(
         ["rpm", f"--dbpath={tmp_path}/db", "-i", "--justdb", "--nodeps", *tmp_path.glob("RPMS/*/*")], check=True
