@@ -70,8 +70,8 @@ def edit(text: str, change: Change, where: str = "vigil.toml") -> str:
             if old not in names:
                 raise _refused(where, f"there is no node {old}; there are {', '.join(names)}")
             tables["nodes"][_place(tables, old)]["name"] = new
-            if tables.get("node", {}).get("name") == old:
-                tables["node"]["name"] = new
+            if before.node.name == old:  # Without this key, the host name says which node it is, and that may stay.
+                tables.setdefault("node", {})["name"] = new
     _remove_old_defaults(tables, text)
     changed = document.dump(tables)
     _compare(before, loads(changed, where), change, where)

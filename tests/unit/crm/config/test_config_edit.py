@@ -1,6 +1,7 @@
 """Nodes are added, removed and renamed in a hand-written file. Its comments stay."""
 
 import json
+import socket
 import stat
 from pathlib import Path
 
@@ -70,6 +71,13 @@ def test_a_node_is_renamed_in_its_own_file_too() -> None:
     assert config.loads(text).node.name == "alpha"
     assert edit(text, Rename("a", "alpha")) == text, "the edit is idempotent"
     assert edit(TEXT, Rename("b", "beta")) == TEXT.replace('name = "b"', 'name = "beta"')
+
+
+def test_a_node_that_only_its_host_name_identifies_is_named_in_its_file(monkeypatch) -> None:
+    monkeypatch.setattr(socket, "gethostname", lambda: "a")
+    text = TEXT.replace('[node]\nname = "a"  # this one\n', "")
+    assert config.loads(edit(text, Rename("a", "alpha"))).node.name == "alpha"
+    assert edit(text, Rename("b", "beta")) == text.replace('name = "b"', 'name = "beta"')
 
 
 @pytest.mark.parametrize("count", [1, 2, 3, 4])
