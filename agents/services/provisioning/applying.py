@@ -186,6 +186,8 @@ class Installation:
             added = self._install(gap, writer, contents, other_versions=other_versions) if gap.packages else set()
             own = {*self._manifest.units, *(unit for each in self._manifest.packages for unit in each.units)}
             new = sorted({*added, *own.intersection(holding.held())})
+            # Only a new catalog knows that a file is as one of the new packages has shipped it.
+            rules = replace(rules, is_unedited=_recognising(Catalog.read())) if gap.packages else rules
             self._write(rules, writer, contents)
             if new or writer.done or gap.helpers:
                 self._finish(new, gap, writer)

@@ -88,6 +88,11 @@ class Preparation:
     def remaining(self) -> Iterator[str]:
         """Yield what a node does not get."""
         for node, gap in self.gaps.items():
+            for path in gap.edited[:MAX_NAMED] if gap.is_open else ():  # Otherwise the proposal names them.
+                yield (
+                    f"{node} keeps its own {printable(path)}, which differs. "
+                    f"To compare:  {command_line(('crm', 'cluster', 'diff', path))}"
+                )
             for path in gap.refused[:MAX_NAMED]:
                 yield (
                     f"{node} lacks {printable(path)}, which the application has chosen without a right to it. "
