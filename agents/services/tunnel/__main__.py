@@ -11,7 +11,7 @@ lazy from agents.services.provisioning import session
 def _main(here: str, caller: str, home: str) -> None:
     with suppress(*BROKEN), ends.answer(here, caller) as link:  # The caller tells what has broken.
         if (order := link.receive())["job"] == shell.JOB:
-            shell.serve(link, order["command"])
+            shell.serve(link, order["command"], home)
         else:
             session.serve(link, order, caller, home)
 

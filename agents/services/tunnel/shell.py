@@ -20,14 +20,16 @@ from agents.storage.mirror.transfer.connection import BROKEN, Link
 
 JOB: Final = "shell"
 CLOSED: Final = 255
+HOME_VARIABLE: Final = "VIGIL_TUNNEL_STATE_DIR"
+"""It tells a command the STATE_DIR of its node."""
 MAX_ERRORS: Final = 1 << 16
 """So many bytes of the end of the standard error arrive."""
 _BLOCK: Final = 1 << 17
 
 
-def serve(link: Link, command: str) -> None:
+def serve(link: Link, command: str, home: str) -> None:
     account, (ours, theirs) = pwd.getpwuid(os.geteuid()), socket.socketpair()
-    variables = {**os.environ, "HOME": account.pw_dir, "USER": account.pw_name}
+    variables = {**os.environ, "HOME": account.pw_dir, "USER": account.pw_name, HOME_VARIABLE: home}
     with (
         os.fdopen(memory_file("errors"), "w+b") as errors,
         subprocess.Popen(

@@ -34,6 +34,7 @@ from crm.config import releases
 from crm.shell.cluster.level import CONFIG, ConfigPath, app, program
 from crm.shell.session import ShellError
 from crm.shell.shell import Shell, shell_of
+lazy from agents.services.tunnel.shell import HOME_VARIABLE
 lazy from crm.admin.verbs.version_gate import VersionGate
 
 LIMIT_S: Final = 600
@@ -48,6 +49,7 @@ setsid sh -c 'flock -o /run/vigil-command.lock sh $0/command > $0/said 2>&1; ech
 _AWAIT: Final = """\
 while [ -d {0} ] && [ ! -e {0}/code ]; do sleep 0.5; done
 cat {0}/code 2> /dev/null && tail -c 65536 {0}/said || printf '255\\nthe node has booted meanwhile\\n'"""
+_USUAL_HOME: Final = "/var/lib/vigil"
 _STAT: Final = "stat -L -c %U:%u:%G:%g:%a"
 
 Nodes = Annotated[list[str] | None, typer.Argument(help="Only these nodes. Default: all other nodes.")]
@@ -59,7 +61,6 @@ class Host:
     address: str
     run_dir: str = ""
     """That of this node's daemon."""
-    state_dir: str = ""
 
     @property
     def has_tunnel(self) -> bool:
@@ -72,7 +73,11 @@ class Host:
 
     def name_store(self) -> str:
         """Return a new folder for the files that a copy replaces; "" if the user there may not be root."""
-        return f"{self.state_dir}/replaced/{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}" if self.has_tunnel else ""
+        if not self.has_tunnel:
+            return ""
+        # Each node may have its state in another folder.
+        home = os.fsdecode(on_host(self, f'printf %s "${HOME_VARIABLE}"').stdout) or _USUAL_HOME
+        return f"{home}/replaced/{time.strftime('%Y%m%d-%H%M%S')}-{os.getpid()}"
 
     @property
     def tunnel(self) -> tuple[str, ...]:
@@ -91,7 +96,7 @@ def hosts(config: str, wanted: Sequence[str], *, with_this: bool) -> list[Host]:
     if strange:
         raise ShellError(f"there is no node {', '.join(strange)}; there are {', '.join(known)}")
     chosen = wanted or [name for name in known if with_this or name != loaded.node.name]
-    return [Host(name, known[name], str(loaded.run_dir), str(loaded.state_dir)) for name in chosen]
+    return [Host(name, known[name], str(loaded.run_dir)) for name in chosen]
 
 
 def failures(chosen: Sequence[Host], command: str) -> dict[str, str]:
