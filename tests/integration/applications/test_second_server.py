@@ -74,7 +74,7 @@ def test_four_further_applications_keep_their_data_settings_and_identity() -> No
             "cat /var/lib/syncthing/Sync/letter",
         )
         for name in (*units[:3], "syncthing-sync1"):
-            said = hosts.crm("n2", "drill", name, "--force", "--stay", "0", check=False)
+            said = hosts.crm("n2", "drill", name, "--force", "--stay", "0", "--timeout", "180", check=False)
             sys.stdout.write(said.stdout)
             assert said.returncode in (0, NOT_TESTED) and "TLS certificate" not in said.stdout, (
                 said.stdout + said.stderr
