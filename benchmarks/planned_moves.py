@@ -139,7 +139,7 @@ def measure_database(moves: int) -> bool:
             time.sleep(SERVES_S)
         primary = lab.place("db-ip")
         with visitors.dial(lab.lab, address, stores.Postgresql.PORT) as idle:
-            time.sleep(SERVES_S)
+            time.sleep(SERVES_S)  # The spare learns of a connection at the next tick.
             began = time.time()
             lab.ask("crash", node=primary)
             with visitors.visiting(lab.lab, partial(knock, address)) as knocks:
